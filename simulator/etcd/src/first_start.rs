@@ -14,8 +14,8 @@ use super::{
     disk::DataDir,
     identity::cluster_id,
     peers::{
+        connection::send_to_url,
         protocol::{EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse},
-        send_to_url,
     },
     process::{LogLevel, ProcessEnvironment},
     url_comparison::check_urls_equal,

@@ -16,8 +16,8 @@
 //! - The v2 API, discovery and the gateway are not modelled.
 //!
 //! Reading order: [`member`] is a synchronous state machine over [`consensus`] (Raft), [`state`] (the replicated state)
-//! and [`membership`]. [`server`] drives it with time and a network. [`peers`], [`rpc`] and [`web`] serve its ports.
-//! [`startup`] starts it and [`process`] stops it.
+//! and [`membership`]. [`server`] drives it with time and a network, on top of [`process`] and [`peers`]. [`peer_port`],
+//! [`rpc`] and [`web`] serve its ports. [`startup`] starts it, and [`handle`] controls it from outside.
 
 mod auth;
 mod bootstrap;
@@ -30,9 +30,11 @@ mod database_file;
 mod disk;
 mod failure;
 mod first_start;
+mod handle;
 mod identity;
 mod member;
 mod membership;
+mod peer_port;
 mod peers;
 mod process;
 mod raft_log;
@@ -54,11 +56,13 @@ use std::{collections::BTreeMap, sync::Arc};
 pub use crate::status_snapshot::StatusSnapshot;
 pub use contents::{DataDirSummary, LogEntryId};
 pub use disk::Disk;
-pub use process::{ProcessExit, ProcessHandle};
+pub use handle::ProcessHandle;
+pub use process::ProcessExit;
 pub use restore::{RestoreError, restore};
 pub use version::{ParseVersionError, Quirks, Version};
 
 use config::Config;
+use handle::ServerSlot;
 use process::ProcessEnvironment;
 use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};
 
@@ -99,9 +103,10 @@ pub fn launch(
     launch: LaunchOptions,
 ) -> ProcessHandle {
     let files = launch.files.clone();
-    let (process, running) =
-        ProcessEnvironment::new(net, resolver, host, clock, trace, &launch.label, files);
-    process.spawn(startup::run_etcd_process(Arc::clone(&process), launch));
+    let process = ProcessEnvironment::new(net, resolver, host, clock, trace, &launch.label, files);
+    let server = ServerSlot::default();
+    let running = ProcessHandle::new(&process, Arc::clone(&server));
+    process.spawn(startup::run_etcd_process(Arc::clone(&process), launch, server));
     running
 }
 

@@ -5,21 +5,22 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt::Write as _,
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use parking_lot::Mutex;
 use simulator_net::{
-    BoxFuture, HostId, Listener, Net, Resolve, Stream, clock::Clock, connect_by_name, trace::Trace,
+    HostId, Listener, Net, Resolve, Stream, clock::Clock, connect_by_name, trace::Trace,
 };
 use tokio::sync::{Notify, watch};
 
 use super::{
-    command::Op, config::PeerTls, crash, crash::EtcdPanic, member::Member, server::Server, tls,
-    urls::Url, version::Version, web,
+    config::PeerTls,
+    crash::{self, EtcdPanic},
+    urls::Url,
+    version::Version,
 };
-use crate::{state::ALARM_CORRUPT, status_snapshot::StatusSnapshot};
 
 const MAX_LOG_LINES: usize = 200;
 const MAX_EXIT_LOG_LINES: usize = 40;
@@ -31,122 +32,18 @@ pub struct ProcessExit {
     pub last_words: Vec<String>,
 }
 
-/// Handle to a launched etcd process. Dropping it does not stop the process.
-pub struct ProcessHandle {
-    shared: Arc<SharedProcessState>,
-    exit: watch::Receiver<Option<ProcessExit>>,
-}
-
-impl ProcessHandle {
-    /// Sends SIGTERM. The member transfers leadership if it is the leader, then exits.
-    pub fn terminate(&self) {
-        self.shared.terminate.notify_one();
-    }
-
-    /// Waits for the process to exit. Never completes if its host was killed.
-    #[must_use]
-    pub fn exited(&self) -> BoxFuture<ProcessExit> {
-        let mut exit = self.exit.clone();
-        Box::pin(async move {
-            match exit.wait_for(Option::is_some).await.map(|exit| exit.clone()) {
-                Ok(Some(exit)) => exit,
-                _ => std::future::pending().await,
-            }
-        })
-    }
-
-    /// Updates the contents of files mounted into the process.
-    pub fn update_mounted_files(&self, changed: BTreeMap<String, Vec<u8>>) {
-        self.shared.files.lock().extend(changed);
-    }
-
-    /// Returns the most recent log lines.
-    #[must_use]
-    pub fn logs(&self) -> Vec<String> {
-        self.shared.log_lines()
-    }
-
-    /// Pads the cluster's database with synthetic data until its size is `target_bytes`. The padding takes simulated
-    /// disk space and transfer time, but no real memory. Also compacts the Raft log, so that new members must fetch a
-    /// snapshot. Returns `false` if this member is not serving or has no leader.
-    ///
-    /// Passing 0 removes the padding, but the database file keeps its size until it is defragmented.
-    #[must_use]
-    pub fn grow_database(&self, target_bytes: u64) -> bool {
-        let grow = Op::Grow(i64::try_from(target_bytes).unwrap_or(i64::MAX));
-        let Some(server) = self.server() else { return false };
-        server.with_member_mut(|member, _| member.propose(grow).is_some())
-    }
-
-    /// Simulates silent corruption of the member's database: its hash changes, but clients still read the same data.
-    /// Returns `false`, and changes nothing, if the member is not serving clients.
-    #[must_use]
-    pub fn flip_database_bit(&self) -> bool {
-        let Some(server) = self.server() else { return false };
-        server.with_member_mut(|member, _| member.simulate_database_bit_flip());
-        true
-    }
-
-    /// Whether the database that this member serves has a flipped bit.
-    #[must_use]
-    pub fn has_bit_flip(&self) -> bool {
-        let is_corrupt = |member: &Member| member.state().store.is_corrupt();
-        self.server().is_some_and(|server| server.with_member(is_corrupt))
-    }
-
-    /// Whether this member knows of a CORRUPT alarm for any member.
-    #[must_use]
-    pub fn has_corrupt_alarm(&self) -> bool {
-        let has_alarm = |member: &Member| member.state().has_alarm(ALARM_CORRUPT);
-        self.server().is_some_and(|server| server.with_member(has_alarm))
-    }
-
-    /// Returns the member's current status, or `None` if it is not serving clients.
-    #[must_use]
-    pub fn status_snapshot(&self) -> Option<StatusSnapshot> {
-        Some(self.server()?.with_member(StatusSnapshot::from_member))
-    }
-
-    /// Predicts the HTTP status of a GET for `path` on `port`, without sending a request. Returns `None` if `port` is
-    /// not a metrics port. Also returns `None` if the request might have to wait, for example for a linearizable read.
-    #[must_use]
-    pub fn predict_http_status(&self, port: u16, path: &str) -> Option<u16> {
-        let server = self.server()?;
-        let is_metrics =
-            |member: &Member| member.config().listen_metrics.iter().any(|url| url.port() == port);
-        let status = server
-            .with_member(is_metrics)
-            .then(|| web::predict_http_status_on_metrics_port(&server, path))?;
-        Some(status?.as_u16())
-    }
-
-    /// Returns the server, or `None` before it starts serving and after the process exits.
-    fn server(&self) -> Option<Arc<Server>> {
-        let runs = self.exit.borrow().is_none();
-        self.shared.server.get().filter(|_| runs)?.upgrade()
-    }
-
-    /// Returns the number of client calls per gRPC method.
-    #[must_use]
-    pub fn call_counts(&self) -> BTreeMap<&'static str, u64> {
-        self.shared.calls.lock().clone()
-    }
-}
-
-struct SharedProcessState {
-    terminate: Notify,
+/// The state of a process that stays readable after its exit.
+pub(super) struct SharedProcessState {
+    pub(super) terminate: Notify,
     lines: Mutex<VecDeque<String>>,
-    calls: Mutex<BTreeMap<&'static str, u64>>,
+    pub(super) calls: Mutex<BTreeMap<&'static str, u64>>,
     /// Current contents of mounted ConfigMap and Secret files, by absolute path.
-    files: Mutex<BTreeMap<String, Vec<u8>>>,
+    pub(super) files: Mutex<BTreeMap<String, Vec<u8>>>,
     first_files: BTreeMap<String, Vec<u8>>,
-    /// The member's server, set once the member serves clients. The reference is weak so that a [`ProcessHandle`] does
-    /// not keep the server alive after its host is killed.
-    server: OnceLock<Weak<Server>>,
 }
 
 impl SharedProcessState {
-    fn log_lines(&self) -> Vec<String> {
+    pub(super) fn log_lines(&self) -> Vec<String> {
         self.lines.lock().iter().cloned().collect()
     }
 
@@ -190,21 +87,25 @@ impl ProcessEnvironment {
         trace: Trace,
         label: &str,
         files: BTreeMap<String, Vec<u8>>,
-    ) -> (Arc<Self>, ProcessHandle) {
+    ) -> Arc<Self> {
         let shared = Arc::new(SharedProcessState {
             terminate: Notify::new(),
             lines: Mutex::default(),
             calls: Mutex::default(),
             files: Mutex::new(files.clone()),
             first_files: files,
-            server: OnceLock::new(),
         });
-        let (sender, exit) = watch::channel(None);
-        let running = ProcessHandle { shared: Arc::clone(&shared), exit };
+        let exit = watch::Sender::new(None);
         let (trace_name, peer_tls) = (format!("etcd/{label}"), OnceLock::new());
-        let process =
-            Self { net, resolver, host, clock, trace, trace_name, shared, exit: sender, peer_tls };
-        (Arc::new(process), running)
+        Arc::new(Self { net, resolver, host, clock, trace, trace_name, shared, exit, peer_tls })
+    }
+
+    pub(super) fn shared_state(&self) -> Arc<SharedProcessState> {
+        Arc::clone(&self.shared)
+    }
+
+    pub(super) fn subscribe_to_exit(&self) -> watch::Receiver<Option<ProcessExit>> {
+        self.exit.subscribe()
     }
 
     /// Returns the time since the simulation started.
@@ -226,12 +127,6 @@ impl ProcessEnvironment {
 
     pub(super) fn record_grpc_call(&self, method: &'static str) {
         *self.shared.calls.lock().entry(method).or_default() += 1;
-    }
-
-    /// Stores `server`, so that this process's [`ProcessHandle`] can query it.
-    pub(super) fn register_server(&self, server: &Arc<Server>) {
-        // A process starts one server.
-        let _ = self.shared.server.set(Arc::downgrade(server));
     }
 
     /// Prints a line in the format of etcd's logger.
@@ -351,17 +246,14 @@ impl ProcessEnvironment {
         self.peer_tls.get()?.as_ref()
     }
 
-    pub(super) async fn connect_to_peer(&self, url: &Url) -> std::io::Result<Stream> {
+    /// Opens a TCP connection to the host and port of `url`.
+    pub(super) async fn connect(&self, url: &Url) -> std::io::Result<Stream> {
         let (net, resolver) = (Arc::clone(&self.net), Arc::clone(&self.resolver));
         let name = match url.host() {
             "localhost" => self.net.ip(self.host).to_string(),
             name => name.to_owned(),
         };
-        let stream = connect_by_name(net, resolver, self.host, &name, url.port()).await?;
-        if url.is_secure() {
-            return tls::connect_to_peer_with_tls(self, self.peer_tls(), url.host(), stream).await;
-        }
-        Ok(stream)
+        connect_by_name(net, resolver, self.host, &name, url.port()).await
     }
 
     pub(super) fn resolve_to_first_ip(&self, name: &str) -> Option<String> {

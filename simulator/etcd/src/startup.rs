@@ -18,8 +18,10 @@ use super::{
     disk::{DataDir, DataDirHandle},
     failure::Failure,
     first_start::create_initial_data_dir,
+    handle::ServerSlot,
     member::{Member, MemberStartInputs},
-    peers::{self, PeerTransport},
+    peer_port,
+    peers::PeerTransport,
     process::{LogLevel, ProcessEnvironment},
     server::Server,
     state::Applied,
@@ -53,7 +55,11 @@ impl From<String> for StartupError {
     }
 }
 
-pub(super) async fn run_etcd_process(process: Arc<ProcessEnvironment>, launch: LaunchOptions) {
+pub(super) async fn run_etcd_process(
+    process: Arc<ProcessEnvironment>,
+    launch: LaunchOptions,
+    slot: ServerSlot,
+) {
     sleep(PROCESS_START_DELAY).await;
     let LaunchOptions { argv, env, files, disks, version, seed, .. } = launch;
     let config = match Config::read(&argv, &env, &files, version) {
@@ -73,7 +79,7 @@ pub(super) async fn run_etcd_process(process: Arc<ProcessEnvironment>, launch: L
     let dir = DataDirHandle::locate(&disks, &config.data_dir);
     let starting = async {
         let lock = lock_data_dir(&dir).await;
-        start_server(&process, config, version, seed, dir).await.map(|server| (server, lock))
+        start_server(&process, config, version, seed, dir, &slot).await.map(|server| (server, lock))
     };
     let started = tokio::select! {
         biased;
@@ -125,6 +131,7 @@ async fn start_server(
     version: Version,
     seed: u64,
     dir: DataDirHandle,
+    slot: &ServerSlot,
 ) -> Result<Arc<Server>, StartupError> {
     let peer_ports = bind_listeners(process, &config.listen_peer).await?;
     let client_ports = bind_listeners(process, &config.listen_client).await?;
@@ -150,13 +157,14 @@ async fn start_server(
     let server = Server::new(Arc::clone(process), member, peers);
     server.start();
     for (url, listener) in peer_ports {
-        process.spawn(peers::serve(Arc::clone(&server), listener, url.is_secure()));
+        process.spawn(peer_port::serve(Arc::clone(&server), listener, url.is_secure()));
     }
     for (_, listener) in bind_listeners(process, &metrics).await? {
         process.spawn(web::serve_metrics(Arc::clone(&server), listener));
     }
     publish_member_attributes(&server).await;
     server.mark_serving_clients();
+    slot.get_or_init(|| Arc::downgrade(&server));
     if server.with_member(|member| member.config().listen_client.iter().any(Url::is_secure)) {
         let files = server.with_member(|member| member.config().tls.clone());
         tls::server_config(process, files.as_ref()).map_err(StartupError::Listener)?;

@@ -6,10 +6,8 @@
 //! Invariants: a peer counts as connected exactly while the connection that delivers its messages is open. A sender
 //! drops its messages if it has no connection to their receiver.
 
-mod dial;
-mod listener;
+pub(crate) mod connection;
 pub(crate) mod protocol;
-mod snapshot_transfer;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -18,13 +16,9 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::{process::ProcessEnvironment, server::Server, urls::Url};
-use dial::keep_peer_stream_open;
+use super::{member::Member, process::ProcessEnvironment, urls::Url};
+use connection::send_to_url;
 use protocol::{PeerOperation, PeerResponse};
-
-pub(super) use dial::send_to_url;
-pub(super) use listener::serve;
-pub(super) use snapshot_transfer::try_start_large_snapshot_transfer as start_large_snapshot;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;
@@ -58,9 +52,9 @@ struct Peer {
     connected: Option<bool>,
 }
 
-struct OutgoingMessage {
-    body: Vec<u8>,
-    is_snapshot: bool,
+pub(super) struct OutgoingMessage {
+    pub(super) body: Vec<u8>,
+    pub(super) is_snapshot: bool,
 }
 
 impl PeerTransport {
@@ -80,18 +74,25 @@ impl PeerTransport {
         self.table.lock().len()
     }
 
-    /// Syncs the peer table with the membership: starts dialling new members and stops dialling removed ones.
-    pub(super) fn sync_with_membership(&self, server: &Arc<Server>) {
-        let desired = server.with_member(|member| {
-            let members = &member.state().members;
-            let remotes = self.remotes.lock();
-            let remotes = remotes.iter().filter(|(id, _)| !members.is_removed(**id));
-            let mut desired: BTreeMap<u64, Vec<String>> =
-                remotes.map(|(id, urls)| (*id, urls.clone())).collect();
-            desired.extend(members.list().into_iter().map(|peer| (peer.id, peer.peer_ur_ls)));
-            desired.remove(&self.own);
-            desired
-        });
+    /// Returns the URLs of each peer that `member` should be connected to.
+    pub(super) fn desired_peer_urls(&self, member: &Member) -> BTreeMap<u64, Vec<String>> {
+        let members = &member.state().members;
+        let remotes = self.remotes.lock();
+        let remotes = remotes.iter().filter(|(id, _)| !members.is_removed(**id));
+        let mut desired: BTreeMap<u64, Vec<String>> =
+            remotes.map(|(id, urls)| (*id, urls.clone())).collect();
+        desired.extend(members.list().into_iter().map(|peer| (peer.id, peer.peer_ur_ls)));
+        desired.remove(&self.own);
+        desired
+    }
+
+    /// Makes `desired` the peer table. Calls `start_dialling` for each new peer, with its ID, its URLs, and the signal
+    /// that it has dialled this member. The channel of the URLs closes when the peer leaves the table.
+    pub(super) fn set_peers(
+        &self,
+        desired: BTreeMap<u64, Vec<String>>,
+        start_dialling: impl Fn(u64, watch::Receiver<Vec<Url>>, Arc<Notify>),
+    ) {
         let mut table = self.table.lock();
         table.retain(|id, _| desired.contains_key(id));
         for (id, urls) in desired {
@@ -105,9 +106,7 @@ impl PeerTransport {
             }
             let (dial_urls, urls_to_dial) = watch::channel(targets);
             let dial_in = Arc::new(Notify::new());
-            let dialled = Arc::clone(&dial_in);
-            let dialling = keep_peer_stream_open(Arc::clone(server), id, urls_to_dial, dialled);
-            server.process().spawn(dialling);
+            start_dialling(id, urls_to_dial, Arc::clone(&dial_in));
             let held_proposals = Vec::new();
             let peer =
                 Peer { urls, outbox: None, held_proposals, dial_urls, dial_in, connected: None };
@@ -152,20 +151,19 @@ impl PeerTransport {
         None
     }
 
-    fn urls_of(&self, peer: u64) -> Vec<Url> {
+    pub(super) fn urls_of(&self, peer: u64) -> Vec<Url> {
         let table = self.table.lock();
         let urls = table.get(&peer).map_or(&[][..], |peer| &peer.urls);
         urls.iter().filter_map(|url| Url::parse(url).ok()).collect()
     }
 
     /// Registers a peer that has connected, but whose `member add` entry has not reached this member's log yet.
-    fn register_unknown_peer(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
+    pub(super) fn register_unknown_peer(&self, id: u64, urls: &[String]) {
         self.remotes.lock().insert(id, urls.to_vec());
-        self.sync_with_membership(server);
     }
 
     /// Creates the queue of outgoing messages for `peer`, which has just connected. Returns `None` for an unknown peer.
-    fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<OutgoingMessage>> {
+    pub(super) fn open_outbox(&self, peer: u64) -> Option<mpsc::Receiver<OutgoingMessage>> {
         let mut table = self.table.lock();
         let (outbox, receiver) = mpsc::channel(OUTBOX_CAPACITY);
         let peer = table.get_mut(&peer)?;
@@ -179,14 +177,14 @@ impl PeerTransport {
         Some(receiver)
     }
 
-    fn has_outgoing_stream(&self, peer: u64) -> bool {
+    pub(super) fn has_outgoing_stream(&self, peer: u64) -> bool {
         let table = self.table.lock();
         let outbox = table.get(&peer).and_then(|peer| peer.outbox.as_ref());
         outbox.is_some_and(|outbox| !outbox.is_closed())
     }
 
     /// Records whether a peer is connected. A disconnect is ignored if the peer was never connected.
-    fn set_connected(&self, peer: u64, connected: bool) {
+    pub(super) fn set_connected(&self, peer: u64, connected: bool) {
         let mut table = self.table.lock();
         let known = table.get_mut(&peer).map(|peer| &mut peer.connected);
         if let Some(known) = known.filter(|known| connected || known.is_some()) {
@@ -202,11 +200,11 @@ impl PeerTransport {
 
     /// Records that a peer was rejected because it belongs to another cluster. Returns `false` if the previous
     /// rejection was for the same cluster ID, so that the caller can avoid logging it again.
-    fn record_cluster_id_mismatch_if_new(&self, cluster: u64) -> bool {
+    pub(super) fn record_cluster_id_mismatch_if_new(&self, cluster: u64) -> bool {
         self.last_mismatch.lock().replace(cluster) != Some(cluster)
     }
 
-    fn build_request(&self, kind: PeerOperation, to: u64) -> protocol::PeerRequest {
+    pub(super) fn build_request(&self, kind: PeerOperation, to: u64) -> protocol::PeerRequest {
         protocol::PeerRequest::new(kind, self.cluster, self.own, to)
     }
 }

@@ -4,8 +4,11 @@
 //! Invariants: the lock on the `Member` is released before any `.await` and before performing I/O.
 
 mod corrupt_check;
+mod dial;
 mod maintenance;
+mod outbox;
 mod requests;
+mod snapshot_transfer;
 
 use std::{
     sync::{
@@ -23,10 +26,12 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
+use self::{dial::keep_peer_stream_open, snapshot_transfer::try_start_large_snapshot_transfer};
+pub(super) use self::{outbox::send_messages, snapshot_transfer::receive_snapshot};
 use super::{
     crash::EtcdPanic,
     member::{Member, MemberExitReason, PendingSideEffects},
-    peers::{self, PeerTransport},
+    peers::PeerTransport,
     process::{LogLevel, ProcessEnvironment},
     state::ALARM_NO_SPACE,
     version::Quirks,
@@ -90,15 +95,14 @@ impl Server {
 
     /// Spawns the background tasks: timers, peer streams, the first election and database maintenance.
     pub(super) fn start(self: &Arc<Self>) {
-        self.peers.sync_with_membership(self);
+        self.sync_peers_with_membership();
         self.process.spawn(Arc::clone(self).run_timer_loop());
         self.process.spawn(Arc::clone(self).fast_forward_first_election());
         self.spawn_maintenance_tasks();
     }
 
-    pub(super) fn mark_serving_clients(self: &Arc<Self>) {
+    pub(super) fn mark_serving_clients(&self) {
         self.serves.store(true, Ordering::Relaxed);
-        self.process.register_server(self);
     }
 
     pub(super) fn process(&self) -> &Arc<ProcessEnvironment> {
@@ -168,7 +172,7 @@ impl Server {
             self.process.log(LogLevel::Info, line, &[]);
         }
         if effects.members_changed {
-            self.peers.sync_with_membership(self);
+            self.sync_peers_with_membership();
         }
         self.send_raft_messages(effects.messages);
         if effects.leader_changed {
@@ -187,10 +191,18 @@ impl Server {
         }
     }
 
+    /// Syncs the peer table with the membership: starts dialling new members and stops dialling removed ones.
+    pub(super) fn sync_peers_with_membership(self: &Arc<Self>) {
+        let desired = self.with_member(|member| self.peers.desired_peer_urls(member));
+        self.peers.set_peers(desired, |id, urls, dialled| {
+            self.process.spawn(keep_peer_stream_open(Arc::clone(self), id, urls, dialled));
+        });
+    }
+
     fn send_raft_messages(self: &Arc<Self>, messages: Vec<Message>) {
         for message in messages {
             let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
-            if is_snapshot && peers::start_large_snapshot(self, &message) {
+            if is_snapshot && try_start_large_snapshot_transfer(self, &message) {
                 continue;
             }
             if !self.peers.try_queue_raft_message(&message) {

@@ -8,26 +8,26 @@ use std::{io, sync::Arc, time::Duration};
 use protobuf::Message as _;
 use raft::eraftpb::Message;
 use simulator_net::{Listener, Stream};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    sync::mpsc,
-    time::timeout,
-};
+use tokio::{io::AsyncWriteExt, sync::mpsc, time::timeout};
 
-use super::{
-    OutgoingMessage,
-    protocol::{
-        EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse, append_frame, read_frame,
-        read_message, write_message,
+use crate::{
+    member::Member,
+    peers::{
+        OutgoingMessage,
+        protocol::{
+            EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse, read_frame,
+            read_message, write_message,
+        },
     },
-    snapshot_transfer,
+    process::LogLevel,
+    server::{Server, receive_snapshot, send_messages},
+    state::Applied,
+    tls, web,
 };
-use crate::{member::Member, process::LogLevel, server::Server, state::Applied, tls, web};
 
 const REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1667);
 
-pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, is_secure: bool) {
+pub(super) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, is_secure: bool) {
     while let Ok((stream, _)) = listener.accept().await {
         let served = Arc::clone(&server);
         server.process().spawn(async move {
@@ -78,7 +78,7 @@ async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> i
     match mode {
         AfterReply::Messages(outbox) => send_messages(server, request.from, stream, outbox).await,
         AfterReply::Pipeline => receive_messages(server, stream).await,
-        AfterReply::Snapshot => snapshot_transfer::receive_snapshot(server, stream).await,
+        AfterReply::Snapshot => receive_snapshot(server, stream).await,
         AfterReply::Nothing => stream.shutdown().await,
     }
 }
@@ -99,7 +99,8 @@ async fn handle_request(server: &Arc<Server>, request: &PeerRequest) -> (PeerRes
             if let Some(outbox) = server.peers().open_outbox(request.from) {
                 return (PeerResponse::Streaming, AfterReply::Messages(outbox));
             }
-            server.peers().register_unknown_peer(server, request.from, &request.urls);
+            server.peers().register_unknown_peer(request.from, &request.urls);
+            server.sync_peers_with_membership();
             PeerResponse::Unknown
         }
         PeerOperation::Pipeline => return (PeerResponse::Streaming, AfterReply::Pipeline),
@@ -154,49 +155,5 @@ async fn receive_messages(server: &Arc<Server>, mut stream: Stream) -> io::Resul
         if !body.is_empty() && message.merge_from_bytes(&body).is_ok() {
             server.with_member_mut(|member, now| member.step(message, now));
         }
-    }
-}
-
-/// Streams queued Raft messages to a peer until the outbox or the connection closes.
-pub(super) async fn send_messages(
-    server: &Arc<Server>,
-    peer: u64,
-    stream: Stream,
-    mut outbox: mpsc::Receiver<OutgoingMessage>,
-) -> io::Result<()> {
-    let (mut reading, mut writing) = tokio::io::split(stream);
-    let sending = async {
-        let mut buffer = Vec::new();
-        loop {
-            buffer.clear();
-            let mut snapshot = false;
-            match timeout(KEEPALIVE_INTERVAL, outbox.recv()).await {
-                Ok(Some(message)) => {
-                    append_frame(&mut buffer, &message.body);
-                    snapshot = message.is_snapshot;
-                }
-                Ok(None) => return writing.shutdown().await,
-                Err(_) => append_frame(&mut buffer, &[]),
-            }
-            while let Ok(message) = outbox.try_recv() {
-                append_frame(&mut buffer, &message.body);
-                snapshot |= message.is_snapshot;
-            }
-            writing.write_all(&buffer).await?;
-            writing.flush().await?;
-            if snapshot {
-                server.with_member_mut(|member, now| member.report_snapshot_sent(peer, now));
-            }
-        }
-    };
-    let closing = async {
-        // The peer sends nothing on this connection, so the read only detects a close.
-        let mut end = [0];
-        reading.read(&mut end).await.map(|_| ())
-    };
-    tokio::select! {
-        biased;
-        result = sending => result,
-        result = closing => result,
     }
 }

@@ -16,11 +16,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{
-    dial::open_stream,
+use super::Server;
+use crate::peers::{
+    connection::open_stream,
     protocol::{PeerOperation, PeerResponse, read_frame, write_frame},
 };
-use crate::server::Server;
 
 /// How many chunks of a snapshot are sent per second. The chunk size is the bandwidth divided by this number. A
 /// snapshot smaller than one chunk is sent as an ordinary Raft message instead.
@@ -33,7 +33,7 @@ const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
 /// Starts sending the snapshot in `message` over a separate connection, if the snapshot is large. For a small snapshot,
 /// sends nothing and returns `false`: the caller should send it as an ordinary Raft message.
-pub(crate) fn try_start_large_snapshot_transfer(server: &Arc<Server>, message: &Message) -> bool {
+pub(super) fn try_start_large_snapshot_transfer(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
     if size < server.process().bandwidth_bytes_per_second() / SNAPSHOT_CHUNKS_PER_SECOND {
@@ -96,7 +96,7 @@ async fn send_chunk(stream: &mut Stream, chunk: &[u8]) -> io::Result<()> {
 }
 
 /// Receives a snapshot in chunks and passes it to Raft once it is complete.
-pub(super) async fn receive_snapshot(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
+pub(crate) async fn receive_snapshot(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     loop {
         let chunk = timeout(SNAPSHOT_READ_TIMEOUT, read_frame(&mut stream)).await??;
         let is_last = !chunk.is_empty();

@@ -1,4 +1,4 @@
-//! Client side of the peer port: connects to peers to receive their Raft messages and to send single requests.
+//! Client side of the peer port: connects to peers to receive their Raft messages.
 //!
 //! Invariants: a peer is dialled at most once every 100 ms, with a fresh DNS lookup each time. As in etcd, a connection
 //! that delivers no data stays open until TCP keepalive fails.
@@ -14,16 +14,13 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{
-    listener::send_messages,
-    protocol::{
-        EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse, read_frame, read_message,
-        write_message,
-    },
-};
+use super::{Server, outbox::send_messages};
 use crate::{
+    peers::{
+        connection::{TCP_KEEPALIVE_TIMEOUT, open_stream},
+        protocol::{EncodedPeerResponse, PeerOperation, PeerResponse, read_frame},
+    },
     process::{LogLevel, ProcessEnvironment},
-    server::Server,
     urls::Url,
     version::Version,
 };
@@ -32,10 +29,6 @@ use crate::{
 /// fallback connection to the peer and pushes the messages.
 const INBOUND_PEER_CONNECTION_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a connection may stay silent before TCP keepalive closes it: 30 s until the first probe, then nine probes
-/// 15 s apart. Source: `NewTransport` in etcd's `client/pkg/transport`.
-// rafthttp's `Dial` function has a 5 s timeout, but it does not apply: Go's `http.Transport` calls `DialContext`.
-const TCP_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(165);
 /// How long a peer connection must be silent before this member may replace it. A healthy connection is never silent
 /// for this long, because the peer sends keepalives.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
@@ -215,32 +208,4 @@ fn log_stream_end(
         }
         StreamEndReason::Removed | StreamEndReason::Rejected => {}
     }
-}
-
-/// Sends one request to `url` and returns the reply. `dial_timeout` limits the time to connect, since dialling an
-/// unassigned address would hang. The wait for the reply is unlimited, as in etcd (`rafthttp.NewRoundTripper`).
-pub(crate) async fn send_to_url(
-    process: &ProcessEnvironment,
-    url: &Url,
-    request: &PeerRequest,
-    dial_timeout: Duration,
-) -> io::Result<EncodedPeerResponse> {
-    let mut stream = timeout(dial_timeout, process.connect_to_peer(url)).await??;
-    write_message(&mut stream, request).await?;
-    read_message(&mut stream).await
-}
-
-pub(super) async fn open_stream(
-    process: &ProcessEnvironment,
-    url: &Url,
-    request: &PeerRequest,
-    dial_timeout: Duration,
-) -> io::Result<(Stream, EncodedPeerResponse)> {
-    let mut stream = timeout(dial_timeout, process.connect_to_peer(url)).await??;
-    let exchange = async {
-        write_message(&mut stream, request).await?;
-        read_message(&mut stream).await
-    };
-    let reply = timeout(TCP_KEEPALIVE_TIMEOUT, exchange).await??;
-    Ok((stream, reply))
 }
