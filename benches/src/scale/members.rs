@@ -4,7 +4,6 @@
 //! There is no Raft and no key space, only the users and roles.
 
 use std::{
-    collections::BTreeMap,
     convert::Infallible,
     future::pending,
     io,
@@ -38,7 +37,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tonic::Code;
 
-use super::world::{ClusterIndex, MEMBERS_PER_CLUSTER, ScaleBenchmarkState, SharedWorld};
+use super::{
+    etcd_state::GrpcResult,
+    world::{ClusterIndex, MEMBERS_PER_CLUSTER, ScaleBenchmarkState, SharedWorld},
+};
 
 /// The size in bytes of a gRPC frame header: a one-byte compression flag and a four-byte message length.
 const GRPC_PREFIX_LENGTH: usize = 5;
@@ -96,57 +98,6 @@ struct GenericEtcdResponse {
     header: Option<ResponseHeader>,
     #[prost(bytes = "vec", repeated, tag = "2")]
     items: Vec<Vec<u8>>,
-}
-
-/// A generic etcd Auth request: the name of a user or role, and optionally the role or permission to grant.
-#[derive(prost::Message)]
-struct AuthRequest {
-    #[prost(bytes = "vec", tag = "1")]
-    name: Vec<u8>,
-    #[prost(bytes = "vec", tag = "2")]
-    grant: Vec<u8>,
-}
-
-type GrantsByUserOrRoleName = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
-type GrpcResult<T> = Result<T, (Code, &'static str)>;
-
-#[derive(Default)]
-pub(super) struct SharedTlsAndAuthState {
-    /// The TLS configuration, and the version of the Secret that it was built from.
-    tls: Option<(u64, Arc<ServerConfig>)>,
-    is_auth_enabled: bool,
-    users: GrantsByUserOrRoleName,
-    roles: GrantsByUserOrRoleName,
-}
-
-impl SharedTlsAndAuthState {
-    fn handle_auth_call(&mut self, method: &str, message: &[u8]) -> GrpcResult<Vec<Vec<u8>>> {
-        let request = AuthRequest::decode(message);
-        let AuthRequest { name, grant } =
-            request.map_err(|_| (Code::Internal, "invalid request"))?;
-        let grants = if method.starts_with("User") { &mut self.users } else { &mut self.roles };
-        match method {
-            "Authenticate" if self.is_auth_enabled => {
-                let message = "etcdserver: authentication failed, invalid user ID or password";
-                return Err((Code::InvalidArgument, message));
-            }
-            "Authenticate" => {
-                let message = "etcdserver: authentication is not enabled";
-                return Err((Code::FailedPrecondition, message));
-            }
-            "UserList" | "RoleList" => return Ok(grants.keys().cloned().collect()),
-            "UserGet" | "RoleGet" => return Ok(grants.get(&name).cloned().unwrap_or_default()),
-            "UserAdd" | "RoleAdd" => drop(grants.insert(name, Vec::new())),
-            "UserGrantRole" | "RoleGrantPermission" => grants.entry(name).or_default().push(grant),
-            "AuthEnable" => self.is_auth_enabled = true,
-            _ => {
-                let message =
-                    "the benchmark's mock etcd server does not implement this gRPC method";
-                return Err((Code::Unimplemented, message));
-            }
-        }
-        Ok(Vec::new())
-    }
 }
 
 /// Serves etcd's client port for all mock members, until `accept` fails. Connections to the metrics port are accepted

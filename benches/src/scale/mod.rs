@@ -4,6 +4,7 @@
 //! goes to standard error, and results go to standard output.
 
 mod api_server;
+mod etcd_state;
 mod members;
 mod process;
 mod store;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{members::SharedTlsAndAuthState, store::Store};
+use super::{etcd_state::SharedTlsAndAuthState, store::Store};
 
 pub(super) const MEMBERS_PER_CLUSTER: u32 = 3;
 pub(super) const CLUSTERS_PER_NAMESPACE: u32 = 20;

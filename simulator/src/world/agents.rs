@@ -29,7 +29,7 @@ use super::{
     intercept_layer::InterceptorWithKillHook,
     interceptor::OutgoingCallInterceptor,
     log_archiver::{self, ArchiverHttpHandlerCell, LogArchiverProcess},
-    operator::SimulatedOperatorClock,
+    operator_clock::SimulatedOperatorClock,
     resolver::SimulatedNameResolver,
 };
 use crate::{

@@ -12,7 +12,7 @@ use http::{Method, Request, Response, Uri};
 use parking_lot::Mutex;
 use tower::{Layer, Service};
 
-use super::RbacRequestAttributes;
+use super::{RbacRequestAttributes, rbac_access::is_watch};
 
 /// The gRPC methods of etcd that count as reads. All `Alarm` calls count as reads, because the method name does not
 /// show whether a call lists, raises or disarms alarms.
@@ -51,10 +51,6 @@ impl CallCounter {
 fn count_kubernetes_call(calls: &mut ClientCallCounts, method: &Method, uri: &Uri) {
     calls.accesses.extend(RbacRequestAttributes::from_request(method, uri));
     *calls.kubernetes.entry(kubernetes_call_name(method, uri)).or_default() += 1;
-}
-
-pub(super) fn is_watch(uri: &Uri) -> bool {
-    uri.query().unwrap_or_default().split('&').any(|pair| pair == "watch=true" || pair == "watch=1")
 }
 
 /// Returns the verb and resource of a request, such as `PATCH statefulsets/scale`.

@@ -9,7 +9,10 @@ use http::{Method, Uri};
 use object_store::ObjectStore;
 use tokio::sync::watch;
 
-use super::calls::{ETCD_READ_METHODS, is_watch, kubernetes_call_name};
+use super::{
+    calls::{ETCD_READ_METHODS, kubernetes_call_name},
+    rbac_access::is_watch,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingCall {

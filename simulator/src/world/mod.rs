@@ -15,6 +15,7 @@ mod interceptor;
 mod kubernetes;
 mod log_archiver;
 mod operator;
+mod operator_clock;
 mod operator_roles;
 mod rbac_access;
 mod resolver;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use etcd_client::{Client, Error};
 use hyper_util::rt::TokioIo;
-use jiff::Timestamp;
 use operator::{
     Backend, Dial, Metrics, Options,
     backend::{BoxFuture, CONNECT_TIMEOUT, http_get, http_get::HttpGetError},
@@ -15,14 +14,14 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{
-    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter,
-    clients::build_operator_kube_client, clients::dial_etcd,
-    intercept_layer::InterceptorWithKillHook, interceptor::OutgoingCallInterceptor,
+    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World,
+    calls::CallCounter,
+    clients::{build_operator_kube_client, dial_etcd},
+    intercept_layer::InterceptorWithKillHook,
+    interceptor::OutgoingCallInterceptor,
+    operator_clock::SimulatedOperatorClock,
 };
-use crate::{
-    clock::Clock,
-    net::{HostId, HostKillMode},
-};
+use crate::net::{HostId, HostKillMode};
 
 pub(super) const OPERATOR_USER_AGENT: &str = "operator";
 
@@ -263,15 +262,6 @@ impl Dial for OperatorEtcdDialer {
             let stream = tls.handshake(stream).await.map_err(HttpGetError::Connect)?;
             http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
-    }
-}
-
-/// Adapts the simulator's clock to the operator's `Clock` trait.
-pub(super) struct SimulatedOperatorClock(pub(super) Clock);
-
-impl operator::Clock for SimulatedOperatorClock {
-    fn now(&self) -> Timestamp {
-        self.0.now()
     }
 }
 

@@ -4,8 +4,6 @@
 
 use http::{Method, StatusCode, Uri};
 
-use super::calls::is_watch;
-
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RbacRequestAttributes {
     pub verb: &'static str,
@@ -57,6 +55,10 @@ impl RbacRequestAttributes {
         (self.verb == "patch" && status == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })
     }
+}
+
+pub(super) fn is_watch(uri: &Uri) -> bool {
+    uri.query().unwrap_or_default().split('&').any(|pair| pair == "watch=true" || pair == "watch=1")
 }
 
 #[cfg(test)]

@@ -16,16 +16,12 @@ use hyper::{body::Incoming, client, server, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tokio::sync::mpsc;
 
-use super::port_forward::accept_port_forward;
+use super::{hint::ETCD_SHELL_COMMAND_HINT, port_forward::accept_port_forward};
 use crate::{
     kubernetes::api::ApiError,
     net::{AcceptFuture, Listener, RealListener, Stream},
     world::SimWorld,
 };
-
-/// The hint appended to errors and warnings about unsupported features, such as `kubectl exec`.
-pub(super) const ETCD_SHELL_COMMAND_HINT: &str =
-    "To run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
 
 const PIPE_BUFFER_BYTES: usize = 64 << 10;
 

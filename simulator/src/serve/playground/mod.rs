@@ -5,6 +5,7 @@
 
 mod cluster;
 mod endpoint;
+mod hint;
 mod port_forward;
 
 use std::{

@@ -20,7 +20,7 @@ use tokio_tungstenite::{
     tungstenite::{self, Message, handshake::derive_accept_key, protocol::Role},
 };
 
-use super::endpoint::ETCD_SHELL_COMMAND_HINT;
+use super::hint::ETCD_SHELL_COMMAND_HINT;
 use crate::{
     kubernetes::api::{ApiError, resource::PODS},
     net::{BoxFuture, Stream},
