@@ -414,8 +414,7 @@ fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedPodSpecError> {
     if spec["hostNetwork"] == true {
         return Some(UnsupportedPodSpecError::NotModelled("hostNetwork"));
     }
-    let has_hooks =
-        pod.items("/spec/containers").iter().any(super::shutdown::has_unsimulated_lifecycle_hook);
+    let has_hooks = pod.items("/spec/containers").iter().any(has_unsimulated_lifecycle_hook);
     has_hooks.then_some(UnsupportedPodSpecError::NotModelled("lifecycle hooks"))
 }
 
@@ -436,4 +435,10 @@ fn fqdn(pod: &Value) -> Option<String> {
 fn mount_retry_delay(failures: u32) -> SignedDuration {
     let millis = 500_i64.saturating_mul(1 << failures.min(20));
     SignedDuration::from_millis(millis.min(122_000))
+}
+
+/// Whether the container has a lifecycle hook that the simulator does not model. Only `preStop.sleep` is modelled.
+fn has_unsimulated_lifecycle_hook(container: &Value) -> bool {
+    let mut hooks = container["lifecycle"].as_object().into_iter().flatten();
+    hooks.any(|(name, hook)| name != "preStop" || hook["sleep"].is_null())
 }

@@ -108,9 +108,3 @@ fn pre_stop_sleep_duration(pod: &Value, container: &str) -> Option<SignedDuratio
     let seconds = spec["lifecycle"]["preStop"]["sleep"]["seconds"].as_i64()?;
     (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then(|| SignedDuration::from_secs(seconds))
 }
-
-/// Whether the container has a lifecycle hook that the simulator does not model. Only `preStop.sleep` is modelled.
-pub(super) fn has_unsimulated_lifecycle_hook(container: &Value) -> bool {
-    let mut hooks = container["lifecycle"].as_object().into_iter().flatten();
-    hooks.any(|(name, hook)| name != "preStop" || hook["sleep"].is_null())
-}

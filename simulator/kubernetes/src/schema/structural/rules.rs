@@ -8,6 +8,7 @@ mod cel_value;
 mod compile;
 mod condition;
 mod conversions;
+mod evaluation;
 mod fields;
 mod library;
 mod program;
@@ -20,7 +21,7 @@ use serde_json::Value;
 pub(crate) use condition::CelCondition;
 pub(super) use rule::Rule;
 
-use self::rule::{CelRuleInput, RuleResults};
+use self::evaluation::{CelRuleInput, RuleResults};
 use super::{
     correlation,
     field_error::{FieldError, FieldPath},

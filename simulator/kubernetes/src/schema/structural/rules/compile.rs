@@ -4,20 +4,12 @@ use kube_cel::cel::parser::Parser;
 
 use super::{
     library::{self, UnavailableCelFunction},
-    program::CelProgram,
+    program::{CelCompileError, CelProgram},
 };
 
 /// The CEL library recurses for each bracket and each chained operator, so these limits protect the stack.
 const MAX_BRACKET_DEPTH: usize = 20;
 const MAX_CHAINED_OPERATORS: usize = 100;
-
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum CelCompileError {
-    #[error("compilation failed: {0}")]
-    Invalid(String),
-    #[error("not modelled: {0}")]
-    NotModelled(String),
-}
 
 pub(super) fn compile(source: &str) -> Result<CelProgram, CelCompileError> {
     use CelCompileError::{Invalid, NotModelled};

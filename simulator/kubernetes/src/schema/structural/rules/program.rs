@@ -14,8 +14,6 @@ use kube_cel::cel::{
     context::VariableResolver,
 };
 
-use super::compile::CelCompileError;
-
 /// Kubernetes' limit on the cost of one evaluation. Only loop iterations are counted here, each of which costs at least 1.
 const MAX_EXPRESSION_COST: u32 = 1_000_000;
 /// The variable that each iteration reads. An expression cannot name it.
@@ -25,6 +23,14 @@ const ITERATION_VARIABLE: &str = "@iteration";
 pub(super) struct CelProgram {
     pub(super) parsed: IdedExpr,
     rewritten: IdedExpr,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CelCompileError {
+    #[error("compilation failed: {0}")]
+    Invalid(String),
+    #[error("not modelled: {0}")]
+    NotModelled(String),
 }
 
 #[derive(Debug, thiserror::Error)]
