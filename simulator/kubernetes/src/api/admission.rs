@@ -3,16 +3,17 @@
 //! Invariants: mutating admission runs before an object is validated, and validating admission after it.
 
 pub(super) mod add_ons;
+mod denial;
 pub(super) mod limits;
 pub(super) mod outage;
 pub(super) mod policies;
 pub(super) mod priority;
 mod quota;
-pub(super) mod usage;
+mod usage;
 
 use serde_json::Value;
 
-use super::{ApiResult, ApiServer, Resource, storage::write::WriteContext};
+use super::{ApiResult, ApiServer, Resource, write_options::WriteContext};
 pub(crate) use usage::namespace_quota_usage;
 
 impl ApiServer {

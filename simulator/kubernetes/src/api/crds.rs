@@ -3,7 +3,6 @@
 //! Invariants: a custom kind is served once its names are accepted, which means that no other CRD in its group uses
 //! them. It is served until its CRD is removed.
 
-mod conditions;
 mod controller;
 pub(super) mod queue;
 
@@ -12,25 +11,15 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-pub(super) use self::conditions::{initial_crd_status, stored_versions};
 use super::{
-    ApiError, ApiResult, ApiServer, Resource, StatusCause, jsonpath, kinds::CRD_CLEANUP_FINALIZER,
-    metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
+    ApiError, ApiResult, ApiServer, Resource, StatusCause, jsonpath,
+    resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
 };
 use crate::object::Meta;
 
 /// For this long after a CRD becomes `Established`, the API server delays each request to create one of its custom
 /// resources. The delay has the same length.
 const CREATE_UNDER_NEW_CRD_DELAY: SignedDuration = SignedDuration::from_secs(2);
-
-/// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
-pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
-    let pending = conditions::CONDITION_DELETION_PENDING;
-    conditions::set_condition(definition, "Terminating", pending, now);
-    let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
-    held.push(CRD_CLEANUP_FINALIZER.into());
-    metadata::metadata_mut(definition).insert("finalizers".into(), held.into());
-}
 
 impl ApiServer {
     /// Queues a newly written CRD for reconciliation. Also starts serving its custom resources if the CRD's

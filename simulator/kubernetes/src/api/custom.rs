@@ -6,7 +6,9 @@ use std::{borrow::Cow, sync::Arc};
 
 use serde_json::Value;
 
-use super::{Resource, jsonpath::JsonPath, kinds::KindDefinition, names::api_version_sort_key};
+use super::{
+    Resource, jsonpath::JsonPath, kind_definition::KindDefinition, names::api_version_sort_key,
+};
 use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 
 /// A custom resource kind with all its served versions.

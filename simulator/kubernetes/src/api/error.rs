@@ -4,8 +4,6 @@ use std::fmt::Display;
 
 use serde_json::{Value, json};
 
-use super::resource::Resource;
-
 /// An API server error. It displays as the `message` of its `Status` object.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message}")]
@@ -80,7 +78,7 @@ pub(super) fn join_error_messages(messages: &[String]) -> String {
     if let [one] = messages { one.clone() } else { format!("[{}]", messages.join(", ")) }
 }
 
-fn causes_to_json(causes: &[StatusCause]) -> Vec<Value> {
+pub(super) fn causes_to_json(causes: &[StatusCause]) -> Vec<Value> {
     let list = |cause: &StatusCause| json!({"reason": cause.reason, "message": cause.message, "field": cause.field});
     causes.iter().map(list).collect()
 }
@@ -92,60 +90,9 @@ fn append_detail_to_message(message: &str, detail: impl Display) -> String {
 
 impl ApiError {
     #[must_use]
-    pub fn not_found(resource: &Resource, name: &str) -> Self {
-        Self::new(404, "NotFound", format!("{resource} \"{name}\" not found"))
-            .with_object_details(resource, name)
-    }
-
-    #[must_use]
     pub fn unknown_api_path() -> Self {
         Self::new(404, "NotFound", "the server could not find the requested resource")
             .with_details(json!({}))
-    }
-
-    #[must_use]
-    pub fn already_exists(resource: &Resource, name: &str) -> Self {
-        Self::new(409, "AlreadyExists", format!("{resource} \"{name}\" already exists"))
-            .with_object_details(resource, name)
-    }
-
-    #[must_use]
-    pub fn conflict(resource: &Resource, name: &str, detail: impl Display) -> Self {
-        let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {detail}");
-        Self::new(409, "Conflict", message).with_object_details(resource, name)
-    }
-
-    #[must_use]
-    pub fn resource_version_conflict(resource: &Resource, name: &str) -> Self {
-        let why = "the object has been modified; please apply your changes to the latest version and try again";
-        Self::conflict(resource, name, why)
-    }
-
-    #[must_use]
-    pub fn forbidden(resource: &Resource, name: &str, detail: impl Display) -> Self {
-        Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {detail}"))
-            .with_object_details(resource, name)
-    }
-
-    #[must_use]
-    pub fn invalid(resource: &Resource, name: &str, causes: &[StatusCause]) -> Self {
-        let mut texts: Vec<String> = Vec::new();
-        for cause in causes {
-            let text = format!("{}: {}", cause.field, cause.message);
-            if !texts.contains(&text) {
-                texts.push(text);
-            }
-        }
-        let (kind, all) = (resource.qualified_kind(), join_error_messages(&texts));
-        let mut details = json!({"kind": resource.kind, "causes": causes_to_json(causes)});
-        if !name.is_empty() {
-            details["name"] = name.into();
-        }
-        if !resource.group.is_empty() {
-            details["group"] = resource.group.as_ref().into();
-        }
-        Self::new(422, "Invalid", format!("{kind} \"{name}\" is invalid: {all}"))
-            .with_details(details)
     }
 
     #[must_use]
@@ -232,14 +179,6 @@ impl ApiError {
     pub fn with_details(mut self, details: Value) -> Self {
         self.details = Some(Box::new(details));
         self
-    }
-
-    fn with_object_details(self, resource: &Resource, name: &str) -> Self {
-        let mut details = json!({"name": name, "kind": resource.plural});
-        if !resource.group.is_empty() {
-            details["group"] = resource.group.as_ref().into();
-        }
-        self.with_details(details)
     }
 
     #[must_use]

@@ -1,103 +1,107 @@
-//! Defines [`Resource`], which describes an API resource: its names, scope and subresources. The built-in resources are
-//! defined in `kinds`.
-//!
-//! Invariants: resources with the same `id` share their stored objects. For example, two versions of a CRD share an
-//! `id`.
+//! The built-in resources, such as [`PODS`]. Each is defined in a file of `kinds`.
 
-use std::{borrow::Cow, fmt};
+pub use super::kinds::{
+    claim::PERSISTENT_VOLUME_CLAIMS,
+    config_map::CONFIG_MAPS,
+    controller_revision::CONTROLLER_REVISIONS,
+    crd::CUSTOM_RESOURCE_DEFINITIONS,
+    deployment::DEPLOYMENTS,
+    disruption_budget::POD_DISRUPTION_BUDGETS,
+    endpoint_slice::ENDPOINT_SLICES,
+    endpoints::ENDPOINTS,
+    event::{EVENTS, EVENTS_V1},
+    job::JOBS,
+    lease::LEASES,
+    limit_range::LIMIT_RANGES,
+    namespace::NAMESPACES,
+    network_policy::NETWORK_POLICIES,
+    node::NODES,
+    pod::PODS,
+    priority_class::PRIORITY_CLASSES,
+    replica_set::REPLICA_SETS,
+    resource_quota::RESOURCE_QUOTAS,
+    role::{CLUSTER_ROLES, ROLES},
+    role_binding::{CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS},
+    secret::SECRETS,
+    service::SERVICES,
+    service_account::SERVICE_ACCOUNTS,
+    stateful_set::STATEFUL_SETS,
+    storage_class::STORAGE_CLASSES,
+    volume::PERSISTENT_VOLUMES,
+};
+pub(crate) use super::kinds::{
+    daemon_set::DAEMON_SETS,
+    unstored::BINDINGS,
+    webhook_configuration::{MUTATING_WEBHOOK_CONFIGURATIONS, VALIDATING_WEBHOOK_CONFIGURATIONS},
+};
+use super::{Resource, kinds};
 
-use super::kinds::KindDefinition;
-pub use super::kinds::list::*;
-
-type StaticStr = Cow<'static, str>;
-
-/// An API resource in one group and version, such as `apps/v1` `statefulsets`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Resource {
-    /// The storage key: `plural.group`, such as `statefulsets.apps`, or just the plural in the core group.
-    pub id: StaticStr,
-    /// API group; empty for the core group.
-    pub group: StaticStr,
-    pub version: StaticStr,
-    pub plural: StaticStr,
-    pub singular: StaticStr,
-    pub kind: StaticStr,
-    pub short_names: Cow<'static, [StaticStr]>,
-    pub categories: Cow<'static, [StaticStr]>,
-    pub namespaced: bool,
-    /// Whether `status` is a subresource that is written separately.
-    pub status: bool,
-    /// Whether `scale` is a subresource.
-    pub scale: bool,
-    /// Whether the server increments `metadata.generation` when an object's desired state changes.
-    pub generation: bool,
-    /// Whether an update without `resourceVersion` is accepted.
-    pub unconditional_update: bool,
-    /// Whether a delete that completes immediately returns the object instead of a `Status`.
-    pub returns_deleted: bool,
-    /// The kind-specific defaulting, validation and table hooks.
-    pub(super) rules: &'static KindDefinition,
-}
-
-impl Resource {
-    pub(super) const fn from_built_in_kind(rules: &'static KindDefinition) -> Self {
-        let ((group, version), [plural, singular, kind]) = (rules.api, rules.names);
-        Self {
-            id: Cow::Borrowed(rules.id),
-            group: Cow::Borrowed(group),
-            version: Cow::Borrowed(version),
-            plural: Cow::Borrowed(plural),
-            singular: Cow::Borrowed(singular),
-            kind: Cow::Borrowed(kind),
-            short_names: Cow::Borrowed(rules.short_names),
-            categories: Cow::Borrowed(rules.categories),
-            namespaced: rules.namespaced,
-            status: rules.status,
-            scale: rules.scale,
-            generation: rules.generation,
-            unconditional_update: rules.unconditional_update,
-            returns_deleted: rules.returns_deleted,
-            rules,
-        }
-    }
-
-    #[must_use]
-    pub fn api_version(&self) -> String {
-        let Self { group, version, .. } = self;
-        if group.is_empty() { version.to_string() } else { format!("{group}/{version}") }
-    }
-
-    /// Returns `plural.group`, the form in which error messages name a resource.
-    #[must_use]
-    pub fn qualified_name(&self) -> String {
-        group_qualified_name(&self.plural, &self.group)
-    }
-
-    /// Returns `Kind.group`, as used in validation errors.
-    #[must_use]
-    pub fn qualified_kind(&self) -> String {
-        group_qualified_name(&self.kind, &self.group)
-    }
-
-    /// Returns the URL prefix of the group and version, such as `/apis/apps/v1`.
-    #[must_use]
-    pub fn api_path(&self) -> String {
-        let root = if self.group.is_empty() { "api" } else { "apis" };
-        format!("/{root}/{}", self.api_version())
-    }
-}
-
-impl fmt::Display for Resource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.qualified_name())
-    }
-}
-
-fn group_qualified_name(name: &str, group: &str) -> String {
-    if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }
-}
-
-#[must_use]
-pub fn is_built_in(resource: &Resource) -> bool {
-    !resource.rules.id.is_empty()
-}
+/// Every built-in resource.
+pub(super) static BUILT_INS: &[&Resource] = &[
+    &CONFIG_MAPS,
+    &ENDPOINTS,
+    &EVENTS,
+    &LIMIT_RANGES,
+    &NAMESPACES,
+    &NODES,
+    &PERSISTENT_VOLUME_CLAIMS,
+    &PERSISTENT_VOLUMES,
+    &PODS,
+    &RESOURCE_QUOTAS,
+    &SECRETS,
+    &SERVICE_ACCOUNTS,
+    &SERVICES,
+    &CONTROLLER_REVISIONS,
+    &DEPLOYMENTS,
+    &REPLICA_SETS,
+    &STATEFUL_SETS,
+    &JOBS,
+    &LEASES,
+    &ENDPOINT_SLICES,
+    &EVENTS_V1,
+    &NETWORK_POLICIES,
+    &POD_DISRUPTION_BUDGETS,
+    &PRIORITY_CLASSES,
+    &STORAGE_CLASSES,
+    &ROLES,
+    &ROLE_BINDINGS,
+    &CLUSTER_ROLES,
+    &CLUSTER_ROLE_BINDINGS,
+    &CUSTOM_RESOURCE_DEFINITIONS,
+    &DAEMON_SETS,
+    &MUTATING_WEBHOOK_CONFIGURATIONS,
+    &VALIDATING_WEBHOOK_CONFIGURATIONS,
+    &kinds::autoscaler::HORIZONTAL_POD_AUTOSCALERS,
+    &kinds::autoscaler::HORIZONTAL_POD_AUTOSCALERS_V1,
+    &kinds::cron_job::CRON_JOBS,
+    &kinds::ingress::INGRESSES,
+    &kinds::ingress::INGRESS_CLASSES,
+    &kinds::replication_controller::REPLICATION_CONTROLLERS,
+    &kinds::replication_controller::POD_TEMPLATES,
+    &kinds::signing_request::CERTIFICATE_SIGNING_REQUESTS,
+    &kinds::stored_only::API_SERVICES,
+    &kinds::stored_only::COMPONENT_STATUSES,
+    &kinds::stored_only::CSI_DRIVERS,
+    &kinds::stored_only::CSI_NODES,
+    &kinds::stored_only::CSI_STORAGE_CAPACITIES,
+    &kinds::stored_only::DEVICE_CLASSES,
+    &kinds::stored_only::FLOW_SCHEMAS,
+    &kinds::stored_only::IP_ADDRESSES,
+    &kinds::stored_only::PRIORITY_LEVEL_CONFIGURATIONS,
+    &kinds::stored_only::RESOURCE_CLAIMS,
+    &kinds::stored_only::RESOURCE_CLAIM_TEMPLATES,
+    &kinds::stored_only::RESOURCE_SLICES,
+    &kinds::stored_only::RUNTIME_CLASSES,
+    &kinds::stored_only::SERVICE_CIDRS,
+    &kinds::stored_only::VALIDATING_ADMISSION_POLICIES,
+    &kinds::stored_only::VALIDATING_ADMISSION_POLICY_BINDINGS,
+    &kinds::stored_only::VOLUME_ATTACHMENTS,
+    &kinds::stored_only::VOLUME_ATTRIBUTES_CLASSES,
+    &BINDINGS,
+    &kinds::unstored::LOCAL_SUBJECT_ACCESS_REVIEWS,
+    &kinds::unstored::SELF_SUBJECT_ACCESS_REVIEWS,
+    &kinds::unstored::SELF_SUBJECT_REVIEWS,
+    &kinds::unstored::SELF_SUBJECT_RULES_REVIEWS,
+    &kinds::unstored::SUBJECT_ACCESS_REVIEWS,
+    &kinds::unstored::TOKEN_REVIEWS,
+];

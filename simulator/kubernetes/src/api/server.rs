@@ -1,4 +1,4 @@
-//! The state of the [`ApiServer`], and the read methods that in-process controllers and kubelets use.
+//! Creates the [`ApiServer`], and has the read methods that in-process controllers and kubelets use.
 //!
 //! Reads have no side effects. HTTP requests are handled in the `verbs::rest` module.
 
@@ -10,8 +10,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::{
-    AdmissionPlugin, ApiError, ApiResult, ApiServerOptions, Resource,
-    admission::{add_ons::AdmissionAddOns, outage::WriteOutageCause, policies::AdmissionPolicy},
+    AdmissionPlugin, ApiError, ApiResult, ApiServer, ApiServerOptions, Resource,
+    admission::add_ons::AdmissionAddOns,
     crds::queue::CrdQueue,
     rbac::RbacState,
     registry::ResourceTypeRegistry,
@@ -30,22 +30,6 @@ pub struct LogRequest {
 
 /// A callback that returns a container's log lines.
 pub type LogSource = Box<dyn Fn(&LogRequest) -> Result<Vec<String>, ApiError> + Send>;
-
-/// A simulated Kubernetes API server, implemented as a synchronous state machine.
-pub struct ApiServer {
-    pub(super) options: ApiServerOptions,
-    pub(super) store: Store,
-    pub(super) registry: ResourceTypeRegistry,
-    pub(super) rng: SmallRng,
-    pub(super) logs: Option<LogSource>,
-    pub(super) crd_queue: CrdQueue,
-    pub(super) add_ons: AdmissionAddOns,
-    pub(super) policies: Vec<AdmissionPolicy>,
-    pub(super) outages: Vec<WriteOutageCause>,
-    pub(super) rbac: RbacState,
-    pub(super) webhooks: Webhooks,
-    calls: BTreeMap<(String, String), u64>,
-}
 
 impl ApiServer {
     /// Creates the API server of a new cluster. `seed` determines UIDs and generated names.

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use super::policies::denied_by_policy;
+use super::denial::denied_by_policy;
 use crate::{
     api::{ApiResult, ApiServer, Resource, resource::PODS},
     object::Meta,

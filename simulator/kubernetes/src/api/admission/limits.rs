@@ -9,9 +9,7 @@ use serde_json::{Map, Value};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource,
-        admission::usage::{
-            ResourceAmounts, all_containers, effective_pod_resources, parse_resource_list,
-        },
+        amounts::{ResourceAmounts, all_containers, effective_pod_resources, parse_resource_list},
         error::join_error_messages,
         metadata::ensure_object,
         quantity::ParsedQuantity,

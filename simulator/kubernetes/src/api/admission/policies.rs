@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::add_ons::MESH_IMAGE;
+use super::{add_ons::MESH_IMAGE, denial::denied_by_policy};
 use crate::{
     api::{
-        ApiError, ApiResult, ApiServer, Resource,
+        ApiResult, ApiServer, Resource,
         resource::{PODS, SERVICES},
     },
     object::Meta,
@@ -63,20 +63,6 @@ fn find_missing_probe(pod: &Value) -> Option<String> {
         let missing = probes.find(|probe| container[probe].is_null())?;
         Some(format!("Container <{}> has no <{missing}>", container.text("/name")))
     })
-}
-
-pub(super) fn denied_by_policy(
-    resource: &Resource,
-    object: &Value,
-    policy: &str,
-    why: &str,
-) -> ApiError {
-    let why = format!(
-        "ValidatingAdmissionPolicy '{policy}' with binding '{policy}' denied request: {why}"
-    );
-    let mut error = ApiError::forbidden(resource, object.name(), &why);
-    (error.code, error.reason) = (422, "Invalid");
-    error
 }
 
 #[cfg(test)]

@@ -7,13 +7,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::{Value, json};
 
-use super::usage::{self, ResourceAmounts, parse_resource_list};
+use super::usage;
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource,
+        amounts::{ResourceAmounts, all_containers, parse_resource_list},
         quantity::ParsedQuantity,
         resource::{PODS, RESOURCE_QUOTAS},
-        storage::write::WriteContext,
+        write_options::WriteContext,
     },
     object::Meta,
 };
@@ -74,7 +75,7 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for name in COMPUTE_QUOTA_KEYS.into_iter().filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
-        for container in usage::all_containers(spec) {
+        for container in all_containers(spec) {
             if container["resources"][part].get(resource).is_none() {
                 missing.entry(name).or_default().push(container.text("/name"));
             }

@@ -10,22 +10,19 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::{
-    conditions::{
-        self, CONDITION_DELETION_COMPLETED, CONDITION_DELETION_IN_PROGRESS,
-        CONDITION_DELETION_TIMED_OUT, CONDITION_NEVER_ESTABLISHED,
-    },
-    queue::QueuedCrd,
-};
+use super::queue::QueuedCrd;
 use crate::{
     api::{
         ApiError, ApiServer,
+        crd_status::{
+            self, CONDITION_DELETION_COMPLETED, CONDITION_DELETION_IN_PROGRESS,
+            CONDITION_DELETION_TIMED_OUT, CONDITION_NEVER_ESTABLISHED, CRD_CLEANUP_FINALIZER,
+        },
         custom::CustomResourceKind,
-        kinds::CRD_CLEANUP_FINALIZER,
         metadata,
         registry::is_built_in_name,
         resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
-        storage::{delete::DeleteOptions, write::WriteContext},
+        write_options::{DeleteOptions, WriteContext},
     },
     object::{Meta, remove_finalizer},
 };
@@ -74,7 +71,7 @@ impl ApiServer {
         let group = &stored["spec"]["group"];
         let crds = self.store.list(&DEFINITIONS.id, None);
         let in_group = crds.map(|crd| &**crd).filter(|crd| crd["spec"]["group"] == *group);
-        if let Some(updated) = conditions::reconcile_accepted_names(&stored, in_group, writer.now) {
+        if let Some(updated) = crd_status::reconcile_accepted_names(&stored, in_group, writer.now) {
             self.write_crd_status(writer, updated);
             self.requeue_other_crds_in_group(writer, name);
         } else if stored.condition_is_true("NamesAccepted")
@@ -82,7 +79,7 @@ impl ApiServer {
         {
             let mut established = (*stored).clone();
             let state = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
-            conditions::set_condition(&mut established, "Established", state, writer.now);
+            crd_status::set_condition(&mut established, "Established", state, writer.now);
             self.write_crd_status(writer, established);
         }
     }
@@ -100,7 +97,7 @@ impl ApiServer {
     /// Deletes the custom resources of a terminating CRD, and removes the CRD's finalizer once none remain.
     fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
         let set_terminating = |crd: &mut Value, state: [&str; 3]| {
-            conditions::set_condition(crd, "Terminating", state, writer.now);
+            crd_status::set_condition(crd, "Terminating", state, writer.now);
         };
         let mut crd = stored.clone();
         if !stored.condition_is_true("Established") {

@@ -5,24 +5,24 @@
 use serde_json::{Value, json};
 
 use super::{
-    KindDefinition, check_required, discovered, ensure_object, kind::ApiGroupConversion,
-    set_if_empty, set_or_remove,
+    KindDefinition, check_required, discovered, ensure_object, set_if_empty, set_or_remove,
 };
 use crate::{
     api::{
         Resource, StatusCause,
+        kind_definition::ApiGroupConversion,
         types::{GoTypeTable, decode::normalize_as_go_type},
     },
     object::Meta,
 };
 
-pub(super) static HORIZONTAL_POD_AUTOSCALERS: Resource =
+pub(in crate::api) static HORIZONTAL_POD_AUTOSCALERS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         default: set_defaults,
         ..autoscaler_kind(discovered::AUTOSCALING_V2_HORIZONTALPODAUTOSCALERS)
     });
 
-pub(super) static HORIZONTAL_POD_AUTOSCALERS_V1: Resource =
+pub(in crate::api) static HORIZONTAL_POD_AUTOSCALERS_V1: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         view: Some(ApiGroupConversion {
             from_stored_form: convert_to_v1,

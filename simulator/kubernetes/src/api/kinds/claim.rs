@@ -10,10 +10,8 @@ use super::{
 use crate::{
     api::{
         AdmissionPlugin, ApiError, ApiResult, ApiServer, Resource, StatusCause,
-        admission::{
-            limits,
-            usage::{ResourceAmounts, parse_resource_list},
-        },
+        admission::limits,
+        amounts::{ResourceAmounts, parse_resource_list},
         names,
         quantity::{self, ParsedQuantity},
         resource::STORAGE_CLASSES,

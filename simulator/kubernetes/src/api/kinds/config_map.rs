@@ -4,14 +4,14 @@ use serde_json::Value;
 
 use super::{KindDefinition, age, data, discovered};
 use crate::{
-    api::{Resource, StatusCause, admission::usage},
+    api::{Resource, StatusCause, amounts},
     object::Meta,
 };
 
 pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&KindDefinition {
     validate,
     validate_update: data::check_immutable_data_unchanged,
-    uses: |_| usage::quota_usage_of_one_object("configmaps"),
+    uses: |_| amounts::quota_usage_of_one_object("configmaps"),
     columns: &[("Name", 0), ("Data", 0), ("Age", 0)],
     cells: |now, map| {
         let count = data::entry_count(&map["data"]) + data::entry_count(&map["binaryData"]);

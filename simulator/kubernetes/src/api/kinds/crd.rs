@@ -9,7 +9,7 @@ use super::{
     role, set_if_empty, webhook_configuration,
 };
 use crate::{
-    api::{Resource, StatusCause, crds, names},
+    api::{Resource, StatusCause, crd_status, names},
     object::Meta,
     schema::{SchemaError, StructuralSchema},
 };
@@ -18,19 +18,17 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(
     generation: true,
     unconditional_update: false,
     default: set_defaults,
-    prepare_create: |definition| definition["status"] = crds::initial_crd_status(definition),
+    prepare_create: |definition| definition["status"] = crd_status::initial_crd_status(definition),
     validate,
     validate_update,
     complete: |definition| {
-        definition["status"]["storedVersions"] = crds::stored_versions(definition);
+        definition["status"]["storedVersions"] = crd_status::stored_versions(definition);
     },
-    mark: Some(crds::mark_terminating),
+    mark: Some(crd_status::mark_terminating),
     columns: &[("Name", 0), ("Created At", 0)],
     cells: role::table_cells,
     ..discovered::APIEXTENSIONS_V1_CUSTOMRESOURCEDEFINITIONS
 });
-
-pub(crate) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 fn set_defaults(definition: &mut Value) {
     let spec = ensure_object(&mut definition["spec"]);

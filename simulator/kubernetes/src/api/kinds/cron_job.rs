@@ -14,7 +14,7 @@ use crate::{
     object::Meta,
 };
 
-pub(super) static CRON_JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static CRON_JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("create Jobs from it"),
     generation: true,
     default: set_defaults,

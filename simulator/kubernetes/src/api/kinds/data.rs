@@ -1,20 +1,11 @@
-//! Validation and base64 helpers shared by ConfigMaps and Secrets: keys, size limit and immutability.
+//! Validation shared by ConfigMaps and Secrets: keys, size limit and immutability.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value};
 
 use crate::api::StatusCause;
 
 const MAX_CONFIG_MAP_OR_SECRET_BYTES: usize = 1024 * 1024;
 const INVALID_DATA_KEY_MESSAGE: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
-
-pub(crate) fn encode_base64(bytes: &[u8]) -> String {
-    STANDARD.encode(bytes)
-}
-
-pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
-    STANDARD.decode(value.as_str()?).ok()
-}
 
 pub(super) fn check_data_keys(object: &Value, field_name: &str, causes: &mut Vec<StatusCause>) {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
@@ -64,16 +55,4 @@ pub(super) fn check_immutable_data_unchanged(object: &Value, live: &Value) -> Ve
 
 pub(super) fn entry_count(entries: &Value) -> usize {
     entries.as_object().map_or(0, Map::len)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn base64_pads() {
-        for (text, expected) in
-            [("", ""), ("b", "Yg=="), ("bc", "YmM="), ("bcd", "YmNk"), ("bcde", "YmNkZQ==")]
-        {
-            assert_eq!(super::encode_base64(text.as_bytes()), expected);
-        }
-    }
 }

@@ -5,11 +5,9 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{
-    KindDefinition, age, discovered, ensure_object, kind::ApiGroupConversion, non_empty_str_or,
-};
+use super::{KindDefinition, age, discovered, ensure_object, non_empty_str_or};
 use crate::{
-    api::{Resource, StatusCause},
+    api::{Resource, StatusCause, kind_definition::ApiGroupConversion},
     object::Meta,
 };
 

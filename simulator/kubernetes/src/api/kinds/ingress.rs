@@ -11,7 +11,7 @@ use crate::{
     object::Meta,
 };
 
-pub(super) static INGRESSES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static INGRESSES: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("route its traffic or give it an address"),
     generation: true,
     etcd_prefix: "ingress",
@@ -20,19 +20,21 @@ pub(super) static INGRESSES: Resource = Resource::from_built_in_kind(&KindDefini
     ..discovered::NETWORKING_V1_INGRESSES
 });
 
-pub(super) static INGRESS_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("run an ingress controller"),
-    generation: true,
-    default: |class| {
-        if let Some(parameters) = object_field_mut(ensure_object(&mut class["spec"]), "parameters")
-        {
-            set_if_empty(parameters, "scope", "Cluster");
-        }
-    },
-    validate: |class| check_required(class, &["spec.controller"]),
-    validate_update: |class, live| check_unchanged(class, live, &["spec.controller"]),
-    ..discovered::NETWORKING_V1_INGRESSCLASSES
-});
+pub(in crate::api) static INGRESS_CLASSES: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        missing_behavior: Some("run an ingress controller"),
+        generation: true,
+        default: |class| {
+            if let Some(parameters) =
+                object_field_mut(ensure_object(&mut class["spec"]), "parameters")
+            {
+                set_if_empty(parameters, "scope", "Cluster");
+            }
+        },
+        validate: |class| check_required(class, &["spec.controller"]),
+        validate_update: |class, live| check_unchanged(class, live, &["spec.controller"]),
+        ..discovered::NETWORKING_V1_INGRESSCLASSES
+    });
 
 const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{KindDefinition, discovered, ensure_object};
 use crate::{
-    api::{Resource, StatusCause, admission::usage::parse_resource_list},
+    api::{Resource, StatusCause, amounts::parse_resource_list},
     object::Meta,
 };
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::array_items;
 use crate::{
-    api::{Resource, StatusCause, names, resource::is_built_in},
+    api::{Resource, StatusCause, names, resource_type::is_built_in},
     object::Meta,
 };
 

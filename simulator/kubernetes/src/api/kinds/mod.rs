@@ -1,151 +1,65 @@
 //! The built-in resource kinds, one per file, and the write steps that are common to all of them.
 
-mod autoscaler;
-mod claim;
-mod config_map;
-mod controller_revision;
-mod crd;
-mod cron_job;
-mod daemon_set;
+pub(super) mod autoscaler;
+pub(super) mod claim;
+pub(super) mod config_map;
+pub(super) mod controller_revision;
+pub(super) mod crd;
+pub(super) mod cron_job;
+pub(super) mod daemon_set;
 mod data;
-mod deployment;
+pub(super) mod deployment;
 #[rustfmt::skip]
 mod discovered;
-mod disruption_budget;
-mod endpoint_slice;
-mod endpoints;
-mod event;
+pub(super) mod disruption_budget;
+pub(super) mod endpoint_slice;
+pub(super) mod endpoints;
+pub(super) mod event;
 mod field_types;
-mod ingress;
-mod job;
-mod kind;
-mod lease;
-mod limit_range;
+pub(super) mod ingress;
+pub(super) mod job;
+pub(super) mod lease;
+pub(super) mod limit_range;
 mod metadata_validation;
-mod namespace;
-mod network_policy;
-mod node;
-mod pod;
-mod priority_class;
-mod replica_set;
-mod replication_controller;
-mod resource_quota;
-mod role;
-mod role_binding;
-mod secret;
-mod service;
-mod service_account;
-mod signing_request;
-mod stateful_set;
-mod storage_class;
-mod stored_only;
+pub(super) mod namespace;
+pub(super) mod network_policy;
+pub(super) mod node;
+pub(super) mod pod;
+pub(super) mod priority_class;
+pub(super) mod replica_set;
+pub(super) mod replication_controller;
+pub(super) mod resource_quota;
+pub(super) mod role;
+pub(super) mod role_binding;
+pub(super) mod secret;
+pub(super) mod service;
+pub(super) mod service_account;
+pub(super) mod signing_request;
+pub(super) mod stateful_set;
+pub(super) mod storage_class;
+pub(super) mod stored_only;
 mod type_rules;
-mod unstored;
-mod volume;
+pub(super) mod unstored;
+pub(super) mod volume;
 mod warnings;
-mod webhook_configuration;
+pub(super) mod webhook_configuration;
 mod workload;
 
 use serde_json::{Map, Value};
 
 use super::{
     ApiError, ApiResult, Resource, StatusCause,
+    kind_definition::KindDefinition,
     metadata::{ensure_object, set_or_remove},
+    table_cells::{age, comma_separated_or_fallback, format_labels, non_empty_str_or},
     types::decode::empty_status,
-    wire::table::{age, comma_separated_or_fallback, format_labels, non_empty_str_or},
 };
 
-pub(super) use crd::CRD_CLEANUP_FINALIZER;
-pub(crate) use data::decode_base64;
-pub(super) use data::encode_base64;
-pub(super) use kind::{KindDefinition, SubresourceDefinition, TableColumn};
 pub(crate) use node::NOT_READY_TAINT;
 pub(crate) use pod::qos_class as pod_qos_class;
 pub(super) use priority_class::system_priority_classes;
 
 type JsonFields = Map<String, Value>;
-
-macro_rules! built_ins {
-    ($($visibility:vis $module:ident::$name:ident),* $(,)?) => {
-        /// Re-exports built-in resources, such as `PODS`, and lists them all in `BUILT_INS`.
-        pub mod list {
-            use super::Resource;
-
-            $($visibility use super::$module::$name;)*
-
-            pub static BUILT_INS: &[&Resource] = &[$(&$name),*];
-        }
-    };
-}
-
-built_ins! {
-    pub config_map::CONFIG_MAPS,
-    pub endpoints::ENDPOINTS,
-    pub event::EVENTS,
-    pub limit_range::LIMIT_RANGES,
-    pub namespace::NAMESPACES,
-    pub node::NODES,
-    pub claim::PERSISTENT_VOLUME_CLAIMS,
-    pub volume::PERSISTENT_VOLUMES,
-    pub pod::PODS,
-    pub resource_quota::RESOURCE_QUOTAS,
-    pub secret::SECRETS,
-    pub service_account::SERVICE_ACCOUNTS,
-    pub service::SERVICES,
-    pub controller_revision::CONTROLLER_REVISIONS,
-    pub deployment::DEPLOYMENTS,
-    pub replica_set::REPLICA_SETS,
-    pub stateful_set::STATEFUL_SETS,
-    pub job::JOBS,
-    pub lease::LEASES,
-    pub endpoint_slice::ENDPOINT_SLICES,
-    pub event::EVENTS_V1,
-    pub network_policy::NETWORK_POLICIES,
-    pub disruption_budget::POD_DISRUPTION_BUDGETS,
-    pub priority_class::PRIORITY_CLASSES,
-    pub storage_class::STORAGE_CLASSES,
-    pub role::ROLES,
-    pub role_binding::ROLE_BINDINGS,
-    pub role::CLUSTER_ROLES,
-    pub role_binding::CLUSTER_ROLE_BINDINGS,
-    pub crd::CUSTOM_RESOURCE_DEFINITIONS,
-    pub(crate) daemon_set::DAEMON_SETS,
-    pub(crate) webhook_configuration::MUTATING_WEBHOOK_CONFIGURATIONS,
-    pub(crate) webhook_configuration::VALIDATING_WEBHOOK_CONFIGURATIONS,
-    autoscaler::HORIZONTAL_POD_AUTOSCALERS,
-    autoscaler::HORIZONTAL_POD_AUTOSCALERS_V1,
-    cron_job::CRON_JOBS,
-    ingress::INGRESSES,
-    ingress::INGRESS_CLASSES,
-    replication_controller::REPLICATION_CONTROLLERS,
-    replication_controller::POD_TEMPLATES,
-    signing_request::CERTIFICATE_SIGNING_REQUESTS,
-    stored_only::API_SERVICES,
-    stored_only::COMPONENT_STATUSES,
-    stored_only::CSI_DRIVERS,
-    stored_only::CSI_NODES,
-    stored_only::CSI_STORAGE_CAPACITIES,
-    stored_only::DEVICE_CLASSES,
-    stored_only::FLOW_SCHEMAS,
-    stored_only::IP_ADDRESSES,
-    stored_only::PRIORITY_LEVEL_CONFIGURATIONS,
-    stored_only::RESOURCE_CLAIMS,
-    stored_only::RESOURCE_CLAIM_TEMPLATES,
-    stored_only::RESOURCE_SLICES,
-    stored_only::RUNTIME_CLASSES,
-    stored_only::SERVICE_CIDRS,
-    stored_only::VALIDATING_ADMISSION_POLICIES,
-    stored_only::VALIDATING_ADMISSION_POLICY_BINDINGS,
-    stored_only::VOLUME_ATTACHMENTS,
-    stored_only::VOLUME_ATTRIBUTES_CLASSES,
-    pub(crate) unstored::BINDINGS,
-    unstored::LOCAL_SUBJECT_ACCESS_REVIEWS,
-    unstored::SELF_SUBJECT_ACCESS_REVIEWS,
-    unstored::SELF_SUBJECT_REVIEWS,
-    unstored::SELF_SUBJECT_RULES_REVIEWS,
-    unstored::SUBJECT_ACCESS_REVIEWS,
-    unstored::TOKEN_REVIEWS,
-}
 
 /// Resets a new object's status and sets the fields that only the server may set.
 pub(super) fn prepare_for_create(resource: &Resource, object: &mut Value) {

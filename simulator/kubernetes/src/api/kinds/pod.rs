@@ -15,10 +15,8 @@ use super::{
 use crate::{
     api::{
         AdmissionPlugin, ApiError, ApiResult, ApiServer, Resource, StatusCause,
-        admission::{
-            limits, priority,
-            usage::{self, ResourceAmounts, all_containers, effective_pod_resources},
-        },
+        admission::{limits, priority},
+        amounts::{self, ResourceAmounts, all_containers, effective_pod_resources},
         quantity,
         resource::SERVICE_ACCOUNTS,
     },
@@ -205,7 +203,7 @@ fn quota_usage(pod: &Value) -> ResourceAmounts {
     if matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed")) {
         return ResourceAmounts::new();
     }
-    let mut used = usage::quota_usage_of_one_object("pods");
+    let mut used = amounts::quota_usage_of_one_object("pods");
     for (name, amount) in effective_pod_resources(&pod["spec"], "requests") {
         used.insert(format!("requests.{name}"), amount);
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") {

@@ -11,7 +11,7 @@ use crate::{
     selector::has_all_labels,
 };
 
-pub(super) static REPLICATION_CONTROLLERS: Resource =
+pub(in crate::api) static REPLICATION_CONTROLLERS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("create pods for it"),
         generation: true,
@@ -25,7 +25,7 @@ pub(super) static REPLICATION_CONTROLLERS: Resource =
         ..discovered::CORE_V1_REPLICATIONCONTROLLERS
     });
 
-pub(super) static POD_TEMPLATES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static POD_TEMPLATES: Resource = Resource::from_built_in_kind(&KindDefinition {
     generation: true,
     returns_deleted: true,
     default: |object| pod::defaults::set_template_defaults(&mut object["template"]),

@@ -3,13 +3,13 @@
 use serde_json::{Value, json};
 
 use super::{KindDefinition, discovered};
-use crate::api::{Resource, StatusCause, admission::usage};
+use crate::api::{Resource, StatusCause, amounts};
 
 pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&KindDefinition {
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::quota_usage_of_one_object("resourcequotas"),
+    uses: |_| amounts::quota_usage_of_one_object("resourcequotas"),
     ..discovered::CORE_V1_RESOURCEQUOTAS
 });
 

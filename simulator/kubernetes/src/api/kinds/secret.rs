@@ -6,7 +6,10 @@ use serde_json::{Map, Value};
 
 use super::{KindDefinition, age, data, discovered, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{
-    api::{Resource, StatusCause, admission::usage},
+    api::{
+        Resource, StatusCause, amounts,
+        binary_data::{decode_base64, encode_base64},
+    },
     object::Meta,
 };
 
@@ -14,7 +17,7 @@ pub static SECRETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     default: set_defaults,
     validate,
     validate_update,
-    uses: |_| usage::quota_usage_of_one_object("secrets"),
+    uses: |_| amounts::quota_usage_of_one_object("secrets"),
     selectable: &["type"],
     columns: &[("Name", 0), ("Type", 0), ("Data", 0), ("Age", 0)],
     cells: |now, secret| {
@@ -33,7 +36,7 @@ fn set_defaults(secret: &mut Value) {
     if let Some(Value::Object(texts)) = secret.remove("stringData") {
         let data = secret.entry("data").or_insert_with(|| Map::new().into());
         for (key, text) in texts {
-            let encoded = data::encode_base64(text.as_str().unwrap_or_default().as_bytes());
+            let encoded = encode_base64(text.as_str().unwrap_or_default().as_bytes());
             ensure_object(data).insert(key, encoded.into());
         }
     }
@@ -76,7 +79,7 @@ fn check_docker_config(secret: &Value, key: &str) -> Vec<StatusCause> {
     let at = format!("data[{key}]");
     let Some(config) = secret["data"].get(key) else { return vec![StatusCause::required(at, "")] };
     let config: Result<Option<Map<String, Value>>, _> =
-        serde_json::from_slice(&data::decode_base64(config).unwrap_or_default());
+        serde_json::from_slice(&decode_base64(config).unwrap_or_default());
     let cause = |why| StatusCause::invalid(at, "\"<secret contents redacted>\"", why);
     config.err().map(cause).into_iter().collect()
 }

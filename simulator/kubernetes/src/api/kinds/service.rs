@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     api::{
-        ApiServer, Resource, ServiceIpRange, StatusCause, admission::usage::ResourceAmounts, names,
+        ApiServer, Resource, ServiceIpRange, StatusCause, amounts::ResourceAmounts, names,
         quantity::ParsedQuantity,
     },
     object::Meta,

@@ -2,12 +2,10 @@
 
 use serde_json::Value;
 
-use super::{
-    KindDefinition, check_required, decode_base64, discovered, ensure_object, set_or_remove,
-};
-use crate::api::{Resource, StatusCause, names, rbac::User};
+use super::{KindDefinition, check_required, discovered, ensure_object, set_or_remove};
+use crate::api::{Resource, StatusCause, binary_data::decode_base64, names, user::User};
 
-pub(super) static CERTIFICATE_SIGNING_REQUESTS: Resource =
+pub(in crate::api) static CERTIFICATE_SIGNING_REQUESTS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some(
             "verify the request, check who may approve it, or issue a certificate",

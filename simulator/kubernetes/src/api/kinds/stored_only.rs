@@ -12,7 +12,7 @@ use crate::{
     object::ensure_object_at,
 };
 
-pub(super) static API_SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static API_SERVICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("serve an aggregated API"),
     unconditional_update: false,
     check_name: names::why_invalid_path_segment,
@@ -32,12 +32,13 @@ pub(super) static API_SERVICES: Resource = Resource::from_built_in_kind(&KindDef
     ..discovered::APIREGISTRATION_V1_APISERVICES
 });
 
-pub(super) static COMPONENT_STATUSES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    deprecation: Some("v1 ComponentStatus is deprecated in v1.19+"),
-    ..discovered::CORE_V1_COMPONENTSTATUSES
-});
+pub(in crate::api) static COMPONENT_STATUSES: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        deprecation: Some("v1 ComponentStatus is deprecated in v1.19+"),
+        ..discovered::CORE_V1_COMPONENTSTATUSES
+    });
 
-pub(super) static CSI_DRIVERS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static CSI_DRIVERS: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("run a CSI driver"),
     unconditional_update: false,
     returns_deleted: true,
@@ -56,14 +57,14 @@ pub(super) static CSI_DRIVERS: Resource = Resource::from_built_in_kind(&KindDefi
     ..discovered::STORAGE_V1_CSIDRIVERS
 });
 
-pub(super) static CSI_NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static CSI_NODES: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("apply its volume limits"),
     unconditional_update: false,
     returns_deleted: true,
     ..discovered::STORAGE_V1_CSINODES
 });
 
-pub(super) static CSI_STORAGE_CAPACITIES: Resource =
+pub(in crate::api) static CSI_STORAGE_CAPACITIES: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("schedule pods by storage capacity"),
         unconditional_update: false,
@@ -74,14 +75,15 @@ pub(super) static CSI_STORAGE_CAPACITIES: Resource =
         ..discovered::STORAGE_V1_CSISTORAGECAPACITIES
     });
 
-pub(super) static DEVICE_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("allocate devices"),
-    generation: true,
-    returns_deleted: true,
-    ..discovered::RESOURCE_V1_DEVICECLASSES
-});
+pub(in crate::api) static DEVICE_CLASSES: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        missing_behavior: Some("allocate devices"),
+        generation: true,
+        returns_deleted: true,
+        ..discovered::RESOURCE_V1_DEVICECLASSES
+    });
 
-pub(super) static FLOW_SCHEMAS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static FLOW_SCHEMAS: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("apply API Priority and Fairness"),
     generation: true,
     default: |it| set_if_zero(ensure_object(&mut it["spec"]), "matchingPrecedence", 1000),
@@ -89,7 +91,7 @@ pub(super) static FLOW_SCHEMAS: Resource = Resource::from_built_in_kind(&KindDef
     ..discovered::FLOWCONTROL_V1_FLOWSCHEMAS
 });
 
-pub(super) static IP_ADDRESSES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static IP_ADDRESSES: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("reserve the address"),
     check_name: |name| name.parse::<std::net::IpAddr>().err().map(|it| it.to_string()),
     validate: |it| check_required(it, &["spec.parentRef"]),
@@ -97,7 +99,7 @@ pub(super) static IP_ADDRESSES: Resource = Resource::from_built_in_kind(&KindDef
     ..discovered::NETWORKING_V1_IPADDRESSES
 });
 
-pub(super) static PRIORITY_LEVEL_CONFIGURATIONS: Resource =
+pub(in crate::api) static PRIORITY_LEVEL_CONFIGURATIONS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("apply API Priority and Fairness"),
         generation: true,
@@ -106,15 +108,16 @@ pub(super) static PRIORITY_LEVEL_CONFIGURATIONS: Resource =
         ..discovered::FLOWCONTROL_V1_PRIORITYLEVELCONFIGURATIONS
     });
 
-pub(super) static RESOURCE_CLAIMS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("allocate devices"),
-    returns_deleted: true,
-    default: |claim| set_device_request_defaults(&mut claim["spec"]),
-    validate_update: |it, live| check_unchanged(it, live, &["spec"]),
-    ..discovered::RESOURCE_V1_RESOURCECLAIMS
-});
+pub(in crate::api) static RESOURCE_CLAIMS: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        missing_behavior: Some("allocate devices"),
+        returns_deleted: true,
+        default: |claim| set_device_request_defaults(&mut claim["spec"]),
+        validate_update: |it, live| check_unchanged(it, live, &["spec"]),
+        ..discovered::RESOURCE_V1_RESOURCECLAIMS
+    });
 
-pub(super) static RESOURCE_CLAIM_TEMPLATES: Resource =
+pub(in crate::api) static RESOURCE_CLAIM_TEMPLATES: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("allocate devices"),
         returns_deleted: true,
@@ -123,34 +126,36 @@ pub(super) static RESOURCE_CLAIM_TEMPLATES: Resource =
         ..discovered::RESOURCE_V1_RESOURCECLAIMTEMPLATES
     });
 
-pub(super) static RESOURCE_SLICES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("allocate devices"),
-    generation: true,
-    returns_deleted: true,
-    validate: |it| check_required(it, &["spec.driver", "spec.pool.name"]),
-    validate_update: |it, live| {
-        check_unchanged(it, live, &["spec.driver", "spec.pool.name", "spec.nodeName"])
-    },
-    selectable: &["spec.nodeName", "spec.driver"],
-    ..discovered::RESOURCE_V1_RESOURCESLICES
-});
+pub(in crate::api) static RESOURCE_SLICES: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        missing_behavior: Some("allocate devices"),
+        generation: true,
+        returns_deleted: true,
+        validate: |it| check_required(it, &["spec.driver", "spec.pool.name"]),
+        validate_update: |it, live| {
+            check_unchanged(it, live, &["spec.driver", "spec.pool.name", "spec.nodeName"])
+        },
+        selectable: &["spec.nodeName", "spec.driver"],
+        ..discovered::RESOURCE_V1_RESOURCESLICES
+    });
 
-pub(super) static RUNTIME_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("apply its overhead and scheduling rules to pods"),
-    unconditional_update: false,
-    created_by_update: true,
-    validate: |it| check_required(it, &["handler"]),
-    validate_update: |it, live| check_unchanged(it, live, &["handler"]),
-    ..discovered::NODE_V1_RUNTIMECLASSES
-});
+pub(in crate::api) static RUNTIME_CLASSES: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        missing_behavior: Some("apply its overhead and scheduling rules to pods"),
+        unconditional_update: false,
+        created_by_update: true,
+        validate: |it| check_required(it, &["handler"]),
+        validate_update: |it, live| check_unchanged(it, live, &["handler"]),
+        ..discovered::NODE_V1_RUNTIMECLASSES
+    });
 
-pub(super) static SERVICE_CIDRS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(in crate::api) static SERVICE_CIDRS: Resource = Resource::from_built_in_kind(&KindDefinition {
     missing_behavior: Some("allocate cluster IPs from it"),
     validate: |it| check_required(it, &["spec.cidrs"]),
     ..discovered::NETWORKING_V1_SERVICECIDRS
 });
 
-pub(super) static VALIDATING_ADMISSION_POLICIES: Resource =
+pub(in crate::api) static VALIDATING_ADMISSION_POLICIES: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("enforce it"),
         generation: true,
@@ -163,7 +168,7 @@ pub(super) static VALIDATING_ADMISSION_POLICIES: Resource =
         ..discovered::ADMISSIONREGISTRATION_V1_VALIDATINGADMISSIONPOLICIES
     });
 
-pub(super) static VALIDATING_ADMISSION_POLICY_BINDINGS: Resource =
+pub(in crate::api) static VALIDATING_ADMISSION_POLICY_BINDINGS: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("enforce its policy"),
         generation: true,
@@ -173,16 +178,17 @@ pub(super) static VALIDATING_ADMISSION_POLICY_BINDINGS: Resource =
         ..discovered::ADMISSIONREGISTRATION_V1_VALIDATINGADMISSIONPOLICYBINDINGS
     });
 
-pub(super) static VOLUME_ATTACHMENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    missing_behavior: Some("attach the volume"),
-    unconditional_update: false,
-    returns_deleted: true,
-    validate: |it| check_required(it, &["spec.attacher", "spec.nodeName"]),
-    validate_update: |it, live| check_unchanged(it, live, &["spec"]),
-    ..discovered::STORAGE_V1_VOLUMEATTACHMENTS
-});
+pub(in crate::api) static VOLUME_ATTACHMENTS: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        missing_behavior: Some("attach the volume"),
+        unconditional_update: false,
+        returns_deleted: true,
+        validate: |it| check_required(it, &["spec.attacher", "spec.nodeName"]),
+        validate_update: |it, live| check_unchanged(it, live, &["spec"]),
+        ..discovered::STORAGE_V1_VOLUMEATTACHMENTS
+    });
 
-pub(super) static VOLUME_ATTRIBUTES_CLASSES: Resource =
+pub(in crate::api) static VOLUME_ATTRIBUTES_CLASSES: Resource =
     Resource::from_built_in_kind(&KindDefinition {
         missing_behavior: Some("modify volumes"),
         returns_deleted: true,

@@ -6,9 +6,9 @@
 use http::{HeaderMap, Method};
 use serde_json::json;
 
-use super::{User, user::SERVICE_ACCOUNT_PREFIX};
 use crate::api::{
     ApiError, Resource,
+    user::{SERVICE_ACCOUNT_PREFIX, User},
     wire::query::{Query, percent_decode},
 };
 

@@ -4,14 +4,14 @@
 use serde_json::{Value, json};
 
 use super::{
-    RequestAttributes, User,
+    RequestAttributes,
     policy::role_ref_resource_and_namespace,
     rules::{format_as_go_string_slice, missing_permissions},
 };
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, metadata::metadata_mut, resource::ROLES,
-        storage::write::WriteContext,
+        user::User, write_options::WriteContext,
     },
     object::Meta,
 };

@@ -7,7 +7,6 @@ mod attributes;
 mod escalation;
 mod policy;
 mod rules;
-mod user;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,15 +16,15 @@ use std::{
 use http::header::AUTHORIZATION;
 use serde_json::Value;
 
-pub use self::user::ClientIdentity;
 pub(super) use self::{
     attributes::{RequestAttributes, ResourceAttributes},
     rules::string_items,
-    user::User,
 };
 use super::{
-    ApiError, ApiResult, ApiServer, Request, error::join_error_messages,
-    verbs::rest::client_name_from_user_agent,
+    ApiError, ApiResult, ApiServer, Request,
+    error::join_error_messages,
+    user::{self, ClientIdentity, User},
+    wire::request::client_name_from_user_agent,
 };
 
 /// The RBAC authorizer's state: the roles and bindings that are not stored as API objects, the user that each

@@ -6,11 +6,11 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::User;
 use crate::{
     api::{
         ApiServer, Resource,
         resource::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES},
+        user::User,
     },
     object::Meta,
     selector::selects,

@@ -11,13 +11,14 @@ use serde_json::{Value, json};
 use super::{
     owners,
     store::object_key,
-    write::{WriteContext, WriteOutcome, check_custom_resource_size, ensure_type_meta},
+    write::{WriteOutcome, check_custom_resource_size, ensure_type_meta},
 };
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, kinds, metadata, names,
         resource::{NAMESPACES, SERVICE_ACCOUNTS},
         webhooks::AdmissionRequest,
+        write_options::WriteContext,
     },
     object::Meta,
 };

@@ -4,14 +4,13 @@
 
 use serde_json::Value;
 
-use super::write::WriteContext;
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, metadata,
     types::{
         GoTypeTable,
         decode::{decode_metadata, normalize_as_go_type},
     },
-    wire::query::FieldValidation,
+    write_options::{FieldValidation, WriteContext},
 };
 
 impl ApiServer {

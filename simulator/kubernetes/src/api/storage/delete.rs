@@ -8,29 +8,14 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::{update::is_ready_for_final_deletion, write::WriteContext};
+use super::update::is_ready_for_final_deletion;
 use crate::{
-    api::{ApiError, ApiResult, ApiServer, Resource, metadata},
+    api::{
+        ApiError, ApiResult, ApiServer, DeleteOptions, Propagation, Resource, metadata,
+        write_options::WriteContext,
+    },
     object::Meta,
 };
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Propagation {
-    Background,
-    Foreground,
-    Orphan,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DeleteOptions {
-    /// Overrides the pod's `terminationGracePeriodSeconds`. 0 deletes the pod immediately.
-    pub grace_period_seconds: Option<i64>,
-    pub propagation: Option<Propagation>,
-    /// Precondition: the object must have this UID.
-    pub uid: Option<String>,
-    /// Precondition: the object must have this `resourceVersion`.
-    pub resource_version: Option<String>,
-}
 
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";

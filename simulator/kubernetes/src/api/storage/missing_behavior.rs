@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::write::WriteContext;
 use crate::{
     api::{
         ApiServer, Resource,
         resource::{EVENTS, NAMESPACES, PODS},
+        write_options::WriteContext,
     },
     object::{Meta, timestamp_to_json},
 };

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::write::WriteContext;
+use crate::api::write_options::WriteContext;
 
 /// Removes duplicate entries from `ownerReferences`, and returns a warning if there were any.
 pub(crate) fn dedup_owner_references(writer: &WriteContext, object: &mut Value) -> Option<String> {

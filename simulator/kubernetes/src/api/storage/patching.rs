@@ -4,11 +4,10 @@
 
 use serde_json::{Value, json};
 
-use super::write::WriteContext;
 use crate::{
     api::{
-        ApiError, ApiResult, ApiServer, Resource, resource::is_built_in,
-        wire::json::go_json_type_name,
+        ApiError, ApiResult, ApiServer, Resource, resource_type::is_built_in,
+        wire::json::go_json_type_name, write_options::WriteContext,
     },
     schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema, strategic_merge_patch},
 };

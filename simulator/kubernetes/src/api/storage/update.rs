@@ -11,14 +11,15 @@ use serde_json::Value;
 
 use super::{
     owners,
-    write::{WriteContext, WriteOutcome, check_custom_resource_size, ensure_type_meta},
+    write::{WriteOutcome, check_custom_resource_size, ensure_type_meta},
 };
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, kinds,
         metadata::{self, set_or_remove},
-        resource::is_built_in,
+        resource_type::is_built_in,
         webhooks::AdmissionRequest,
+        write_options::WriteContext,
     },
     object::Meta,
 };

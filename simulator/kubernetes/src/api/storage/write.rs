@@ -1,21 +1,19 @@
-//! Options, checks and storage calls shared by all write operations.
+//! Checks and storage calls shared by all write operations.
 //!
 //! Invariants: a dry run changes nothing.
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
         metadata::ensure_object,
-        rbac::User,
-        resource::{
-            BUILT_INS, CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS, NAMESPACES, is_built_in,
-        },
-        wire::{query::FieldValidation, response::encode_json},
+        resource::{BUILT_INS, CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS, NAMESPACES},
+        resource_type::is_built_in,
+        wire::response::encode_json,
+        write_options::WriteContext,
     },
     object::Meta,
 };
@@ -23,48 +21,6 @@ use crate::{
 /// The maximum request size that etcd accepts (`--max-request-bytes`).
 const ETCD_MAX_REQUEST_BYTES: usize = 1536 * 1024;
 const MIN_REQUEST_BYTES_FOR_SIZE_CHECK: usize = 4 * 1024;
-
-#[derive(Clone, Debug)]
-pub(crate) struct WriteContext<'a> {
-    pub(crate) now: Timestamp,
-    pub(crate) manager: &'a str,
-    /// The user making the write. `None` for the cluster administrator and built-in controllers, which bypass RBAC.
-    pub(crate) user: Option<&'a User>,
-    pub(crate) dry_run: bool,
-    pub(crate) validation: FieldValidation,
-    /// The size of the request in bytes.
-    pub(crate) size: usize,
-    /// Paths of the fields that appear more than once in the request body.
-    pub(crate) duplicates: Vec<String>,
-    /// Whether the caller has already updated `managedFields`, as server-side apply and writes to `scale` do.
-    pub(crate) tracked: bool,
-    /// Whether the written object is the result of a patch.
-    pub(crate) patches: bool,
-    /// Whether the write is part of another request, or is the API server's own. Admission webhooks do not see it.
-    pub(crate) is_internal: bool,
-}
-
-impl<'a> WriteContext<'a> {
-    pub(crate) fn new(now: Timestamp, manager: &'a str) -> Self {
-        Self {
-            now,
-            manager,
-            user: None,
-            dry_run: false,
-            validation: FieldValidation::default(),
-            size: 0,
-            duplicates: Vec::new(),
-            tracked: false,
-            patches: false,
-            is_internal: false,
-        }
-    }
-
-    /// Returns the context of the API server's own writes.
-    pub(crate) fn internal(now: Timestamp, manager: &'a str) -> Self {
-        Self { is_internal: true, ..Self::new(now, manager) }
-    }
-}
 
 /// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds are not checked here.
 pub(crate) fn check_custom_resource_size(

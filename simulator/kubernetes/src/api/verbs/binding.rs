@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, metadata, resource::PODS,
-        storage::write::WriteContext,
+        write_options::WriteContext,
     },
     object::Meta,
 };

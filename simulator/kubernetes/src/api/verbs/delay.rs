@@ -8,8 +8,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::{
     ApiServer, Resource,
-    resource::is_built_in,
-    wire::{query::Query, response::Request},
+    resource_type::is_built_in,
+    wire::{query::Query, request::Request},
 };
 
 /// How long a read that asks for a future `resourceVersion` waits for the store to reach that version.

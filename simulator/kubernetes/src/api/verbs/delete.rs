@@ -10,12 +10,10 @@ use super::rest::{ApiCall, ApiResponse, HandlerResult, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
-        resource::is_built_in,
-        storage::{
-            delete::{DeleteOptions, DeleteOutcome, Propagation},
-            write::WriteContext,
-        },
+        resource_type::is_built_in,
+        storage::delete::DeleteOutcome,
         wire::{json, query::Query, response::Reply},
+        write_options::{DeleteOptions, Propagation, WriteContext},
     },
     object::Meta,
 };

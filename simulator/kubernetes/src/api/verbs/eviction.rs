@@ -16,10 +16,8 @@ use crate::{
     api::{
         ApiError, ApiResult, ApiServer, metadata,
         resource::{POD_DISRUPTION_BUDGETS as BUDGETS, PODS},
-        storage::{
-            delete::{DeleteOptions, check_preconditions},
-            write::WriteContext,
-        },
+        storage::delete::check_preconditions,
+        write_options::{DeleteOptions, WriteContext},
     },
     object::Meta,
     selector::selects,

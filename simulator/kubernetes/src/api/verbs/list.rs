@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{list_options, selector::Selector};
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource,
-    resource::is_built_in,
+    resource_type::is_built_in,
     storage::store::object_key,
     wire::{query::Query, render::ListMeta},
 };

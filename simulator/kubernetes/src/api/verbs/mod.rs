@@ -7,6 +7,7 @@ mod delete;
 mod eviction;
 pub(super) mod list;
 mod list_options;
+mod non_resource;
 pub(super) mod read;
 pub(super) mod rest;
 mod reviews;

@@ -13,9 +13,9 @@ use super::{
     watch::{InitialEventsMode, Watch, next_bookmark_time},
 };
 use crate::api::{
-    ApiError, ApiResult, ApiServer, Resource, StatusCause,
-    admission::usage,
-    resource::{PODS, is_built_in},
+    ApiError, ApiResult, ApiServer, Resource, StatusCause, amounts,
+    resource::PODS,
+    resource_type::is_built_in,
     server::{LogRequest, LogSource},
     wire::{query::Query, response::Reply},
 };
@@ -106,7 +106,7 @@ impl ApiServer {
     pub(crate) fn handle_log(&self, call: &ApiCall, target: &ResourcePath) -> HandlerResult {
         let pod = self.get_in_storage_version(&PODS, target.namespace(), target.name())?;
         let containers: Vec<&str> =
-            usage::all_containers(&pod["spec"]).filter_map(|it| it["name"].as_str()).collect();
+            amounts::all_containers(&pod["spec"]).filter_map(|it| it["name"].as_str()).collect();
         let container = match (call.query.get("container"), containers.as_slice()) {
             (Some(named), known) if known.contains(&named) => named,
             (Some(named), _) => {

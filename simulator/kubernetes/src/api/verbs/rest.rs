@@ -9,21 +9,21 @@ use jiff::Timestamp;
 
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause,
-    rbac::{RequestAttributes, User},
-    resource::{BINDINGS, BUILT_INS, is_built_in},
-    storage::write::WriteContext,
+    rbac::RequestAttributes,
+    resource::{BINDINGS, BUILT_INS},
+    resource_type::is_built_in,
+    user::User,
     verbs::watch::Watch,
     wire::{
         protobuf,
         query::{Query, percent_decode},
         render::ResponseRenderer,
-        response::{Reply, Request, ResponseFormat, encode_json},
+        request::{MAX_BODY_BYTES, Request, client_name_from_user_agent},
+        response::{Reply, ResponseFormat, encode_json},
         table::TablePrinter,
     },
+    write_options::WriteContext,
 };
-
-/// The maximum size of a request body: 3 MiB, as in kube-apiserver.
-pub(crate) const MAX_BODY_BYTES: usize = 3 * 1024 * 1024;
 
 /// The maximum length of a `fieldManager` name, in bytes.
 const MAX_FIELD_MANAGER_LENGTH: usize = 128;
@@ -111,13 +111,6 @@ impl<'a> ApiCall<'a> {
             ..WriteContext::new(self.now, manager)
         })
     }
-}
-
-/// Returns the client's name: its `User-Agent` up to the first `/`, or "unknown".
-pub(crate) fn client_name_from_user_agent(request: &Request) -> &str {
-    let value = request.headers().get(http::header::USER_AGENT);
-    let value = value.and_then(|value| value.to_str().ok()).unwrap_or_default();
-    value.split('/').next().filter(|name| !name.is_empty()).unwrap_or("unknown")
 }
 
 impl ApiServer {

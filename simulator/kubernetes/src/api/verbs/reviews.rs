@@ -8,8 +8,9 @@ use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
         error::join_error_messages,
-        rbac::{RequestAttributes, ResourceAttributes, User, string_items},
+        rbac::{RequestAttributes, ResourceAttributes, string_items},
         resource::ROLES,
+        user::User,
         wire::{json, response::Reply},
     },
     object::Meta,

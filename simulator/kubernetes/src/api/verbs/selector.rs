@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    api::{ApiError, ApiResult, Resource, jsonpath, resource::is_built_in},
+    api::{ApiError, ApiResult, Resource, jsonpath, resource_type::is_built_in},
     selector::matches_expression,
 };
 

@@ -10,11 +10,11 @@ use super::rest::{ApiCall, ApiResponse, HandlerResult, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, metadata,
-        resource::is_built_in,
+        resource_type::is_built_in,
         storage::{
             patching::PatchKind,
             update::{check_uid, requested_resource_version},
-            write::{WriteContext, WriteOutcome, ensure_type_meta},
+            write::{WriteOutcome, ensure_type_meta},
         },
         types::{GoTypeTable, decode::normalize_as_go_type},
         webhooks::AdmissionRequest,
@@ -23,6 +23,7 @@ use crate::{
             protobuf,
             response::{Reply, ResponseFormat},
         },
+        write_options::WriteContext,
     },
     object::Meta,
 };

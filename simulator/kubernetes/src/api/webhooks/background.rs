@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::Exchange;
-use crate::api::{ApiServer, rbac::User};
+use crate::api::{ApiServer, user::User};
 
 /// How long the answers for a write are kept. The controller may no longer want that write when they arrive.
 const ANSWER_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(2);

@@ -21,7 +21,7 @@ use tokio::{net::TcpStream, sync::Semaphore};
 use tokio_rustls::TlsConnector;
 use tower::BoxError;
 
-use super::transport::{HttpResult, TIMEOUT_MESSAGE, collect_reply};
+use super::reply::{HttpResult, TIMEOUT_MESSAGE, collect_reply};
 
 const UNKNOWN_AUTHORITY: &str = "x509: certificate signed by unknown authority. Put the CA's PEM certificate in clientConfig.caBundle";
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::{
     api::{
         ApiServer, DeleteOptions, Resource, rbac::string_items, resource::NAMESPACES,
-        storage::write::WriteContext,
+        write_options::WriteContext,
     },
     object::Meta,
     selector::selects,

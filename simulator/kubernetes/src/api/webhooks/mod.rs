@@ -13,6 +13,7 @@ mod destination;
 #[cfg(feature = "tls")]
 mod https;
 mod matching;
+mod reply;
 mod review;
 mod transport;
 
@@ -25,15 +26,15 @@ use rand::{Rng, SeedableRng, rngs::SmallRng};
 use serde_json::Value;
 
 pub(super) use self::matching::AdmissionRequest;
-pub(crate) use self::transport::{WebhookHandler, collect_reply};
 use self::{
     background::ControllerWrites,
     transport::{CallFailure, WebhookCall},
 };
+pub(crate) use self::{reply::collect_reply, transport::WebhookHandler};
 use super::{
     ApiError, ApiResult, ApiServer, names,
-    rbac::User,
     resource::{MUTATING_WEBHOOK_CONFIGURATIONS, VALIDATING_WEBHOOK_CONFIGURATIONS},
+    user::User,
 };
 
 /// The most attempts of one request. Each mutating webhook needs one, and so does each concurrent change of the object.

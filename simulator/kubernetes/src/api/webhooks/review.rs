@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::AdmissionRequest;
 use crate::{
     api::{
-        ApiResult, ApiServer, Resource, rbac::User, resource::NAMESPACES, types::encode::AsGoType,
+        ApiResult, ApiServer, Resource, resource::NAMESPACES, types::encode::AsGoType, user::User,
     },
     object::Meta,
 };

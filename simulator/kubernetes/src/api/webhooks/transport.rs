@@ -5,22 +5,15 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, Response, Uri, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Body;
+use http_body_util::Full;
 use serde_json::Value;
 use tower::BoxError;
 
-use super::WebhookAnswer;
-use crate::{
-    api::{decode_base64, verbs::rest::MAX_BODY_BYTES},
-    object::Meta,
+use super::{
+    WebhookAnswer,
+    reply::{HttpResult, TIMEOUT_MESSAGE},
 };
-
-/// The size limit of a webhook's reply, which leaves room for a base64-encoded patch that replaces a whole object.
-const MAX_REPLY_BYTES: usize = 4 * MAX_BODY_BYTES;
-pub(super) const TIMEOUT_MESSAGE: &str = "context deadline exceeded";
-
-pub(super) type HttpResult = Result<Response<Bytes>, BoxError>;
+use crate::{api::decode_base64, object::Meta};
 
 /// A webhook server in this process.
 pub(crate) type WebhookHandler =
@@ -112,14 +105,6 @@ impl WebhookCall {
         }
         parse_reply(&review, &reply)
     }
-}
-
-/// Reads the whole body of a webhook's reply.
-pub(crate) async fn collect_reply<B: Body<Error: Into<BoxError>>>(
-    reply: Response<B>,
-) -> HttpResult {
-    let (head, body) = reply.into_parts();
-    Ok(Response::from_parts(head, Limited::new(body, MAX_REPLY_BYTES).collect().await?.to_bytes()))
 }
 
 fn parse_reply(sent: &Value, reply: &Response<Bytes>) -> WebhookAnswer {

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::{Value, json};
 
 use crate::api::{
-    ApiError, ApiResult, ApiServer, Resource, kinds::SubresourceDefinition,
+    ApiError, ApiResult, ApiServer, Resource, kind_definition::SubresourceDefinition,
     names::api_version_sort_key,
 };
 

@@ -2,12 +2,11 @@
 
 pub(super) mod discovery;
 pub(super) mod json;
-pub(super) mod non_resource;
 mod openapi;
 mod openapi_v2;
 pub(super) mod protobuf;
 pub(super) mod query;
 pub(super) mod render;
+pub(super) mod request;
 pub(super) mod response;
-pub(super) mod serve;
 pub(super) mod table;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use crate::api::{
-    kinds::encode_base64,
+    binary_data::encode_base64,
     types::messages::{FieldCardinality, FieldDefinition, FieldType, message_fields},
 };
 

@@ -2,15 +2,7 @@
 //!
 //! Invariants: an empty parameter is treated as absent, as in kube-apiserver.
 
-use crate::api::{ApiError, ApiResult, StatusCause};
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum FieldValidation {
-    Ignore,
-    #[default]
-    Warn,
-    Strict,
-}
+use crate::api::{ApiError, ApiResult, StatusCause, write_options::FieldValidation};
 
 /// The decoded parameters of a query string, in their original order.
 #[derive(Clone, Debug, Default)]

@@ -5,9 +5,6 @@ use serde_json::Value;
 
 use crate::api::{ApiError, ApiResult, types::encode::AsGoType};
 
-/// An HTTP request whose body has been read completely.
-pub type Request = http::Request<Bytes>;
-
 /// A complete, non-streaming HTTP response.
 #[derive(Clone, Debug)]
 pub struct Reply {

@@ -2,15 +2,16 @@
 //!
 //! Invariants: a row has one cell for each column.
 
-pub(crate) mod age;
-
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    api::{custom::PrinterColumn, jsonpath::json_to_plain_text, kinds::KindDefinition},
+    api::{
+        custom::PrinterColumn, jsonpath::json_to_plain_text, kind_definition::KindDefinition,
+        table_cells::age,
+    },
     object::Meta,
 };
 
@@ -86,24 +87,4 @@ fn printer_column_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -
             all.iter().copied().map(json_to_plain_text).collect::<Vec<_>>().join(" ").into()
         }
     }
-}
-
-pub(crate) fn non_empty_str_or<'a>(value: &'a Value, fallback: &'a str) -> &'a str {
-    value.as_str().filter(|text| !text.is_empty()).unwrap_or(fallback)
-}
-
-pub(crate) fn comma_separated_or_fallback<'a>(
-    texts: impl Iterator<Item = &'a str>,
-    fallback: &str,
-) -> String {
-    let joined = texts.collect::<Vec<_>>().join(",");
-    if joined.is_empty() { fallback.to_owned() } else { joined }
-}
-
-/// Formats labels or a selector as `a=b,c=d`, or `<none>` if empty.
-pub(crate) fn format_labels(map: &Value) -> String {
-    let pairs = map.as_object().into_iter().flatten();
-    let pairs = pairs.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
-    let shown = pairs.collect::<Vec<_>>().join(",");
-    if shown.is_empty() { "<none>".to_owned() } else { shown }
 }

@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use crate::{
     api::{
-        kinds::{TableColumn, array_items},
-        wire::table::{age, non_empty_str_or},
+        kind_definition::TableColumn,
+        kinds::array_items,
+        table_cells::{age, non_empty_str_or},
     },
     object::Meta,
 };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::api::{
-    admission::usage::container_totals,
+    amounts::container_totals,
     kinds::{
         JsonFields, array_objects_mut, ensure_object, object_field_mut, set_if_empty, set_if_zero,
     },

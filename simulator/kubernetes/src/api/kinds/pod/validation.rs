@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::placement;
 use crate::api::{
     StatusCause,
-    admission::usage::{container_totals, parse_resource_list},
+    amounts::{container_totals, parse_resource_list},
     kinds::{array_items, check_not_negative, check_value_is_one_of},
     names, quantity,
 };

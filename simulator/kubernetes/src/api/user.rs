@@ -2,7 +2,7 @@
 
 use http::HeaderMap;
 
-use crate::api::{ApiError, ApiResult};
+use super::{ApiError, ApiResult};
 
 pub(super) const ANONYMOUS_USER: &str = "system:anonymous";
 pub(super) const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";

@@ -19,10 +19,13 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use simulator_net::{Listener, Stream as ByteStream, clock::Clock, trace::Trace};
 
-use super::response::{Reply, Request};
-use crate::api::{
+use super::{
     ApiError, ApiServer, ClientIdentity, Watch, WatchPollResult,
-    verbs::rest::{ApiResponse, MAX_BODY_BYTES, client_name_from_user_agent},
+    verbs::rest::ApiResponse,
+    wire::{
+        request::{MAX_BODY_BYTES, Request, client_name_from_user_agent},
+        response::Reply,
+    },
 };
 
 type WatchEventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;

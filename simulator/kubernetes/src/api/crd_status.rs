@@ -7,14 +7,17 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::api::{
+use super::{
     condition,
     error::join_error_messages,
-    metadata::{ensure_object, set_or_remove},
+    metadata::{ensure_object, metadata_mut, set_or_remove},
 };
+use crate::object::Meta;
+
+pub(super) const CRD_CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 /// A CRD's `Terminating` condition (status, reason, message) while its custom resources await deletion.
-pub(super) const CONDITION_DELETION_PENDING: [&str; 3] = [
+const CONDITION_DELETION_PENDING: [&str; 3] = [
     "True",
     "InstanceDeletionPending",
     "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
@@ -31,7 +34,7 @@ pub(super) const CONDITION_DELETION_COMPLETED: [&str; 3] =
 pub(super) const CONDITION_NEVER_ESTABLISHED: [&str; 3] =
     ["False", "NeverEstablished", "resource was never established"];
 
-pub(crate) fn initial_crd_status(definition: &Value) -> Value {
+pub(super) fn initial_crd_status(definition: &Value) -> Value {
     json!({
         "conditions": null, "acceptedNames": {"plural": "", "kind": ""},
         "storedVersions": stored_versions(definition),
@@ -39,7 +42,7 @@ pub(crate) fn initial_crd_status(definition: &Value) -> Value {
 }
 
 /// Returns `status.storedVersions` with the current storage version added.
-pub(crate) fn stored_versions(definition: &Value) -> Value {
+pub(super) fn stored_versions(definition: &Value) -> Value {
     let versions = definition["spec"]["versions"].as_array();
     let storage = versions.into_iter().flatten().find(|version| version["storage"] == true);
     let stored = definition["status"]["storedVersions"].as_array();
@@ -160,4 +163,13 @@ fn name_conflicts(desired: &Value, current: &Value, taken: &BTreeSet<String>) ->
     let own = names(current);
     let new = names(desired).into_iter().filter(|name| !own.contains(name));
     new.filter(|it| taken.contains(it)).map(|name| format!("{name:?} is already in use")).collect()
+}
+
+/// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
+pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
+    let pending = CONDITION_DELETION_PENDING;
+    set_condition(definition, "Terminating", pending, now);
+    let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
+    held.push(CRD_CLEANUP_FINALIZER.into());
+    metadata_mut(definition).insert("finalizers".into(), held.into());
 }

@@ -8,15 +8,12 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::{
-    api::{
-        ApiError, ApiServer, StatusCause, admission::usage::ResourceAmounts, names, rbac::User,
-        wire::table::age,
-    },
-    object::Meta,
+use super::{
+    ApiError, ApiServer, StatusCause, amounts::ResourceAmounts, names, table_cells::age, user::User,
 };
+use crate::object::Meta;
 
-/// The properties and hooks of one resource kind. A built-in kind adds its hooks to its constant in `discovered`.
+/// The properties and hooks of one resource kind. A built-in kind adds its hooks to its constant in `kinds::discovered`.
 #[derive(Debug)]
 pub(crate) struct KindDefinition {
     /// The storage key: `plural.group`, or just the plural in the core group.

@@ -5,15 +5,18 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::response::{Reply, encode_json};
-use crate::api::{ApiError, ApiResult, ApiServer, verbs::rest::ApiCall};
+use super::rest::ApiCall;
+use crate::api::{
+    ApiError, ApiResult, ApiServer,
+    wire::response::{Reply, encode_json},
+};
 
 const AGGREGATED_DISCOVERY_MEDIA_TYPE: &str =
     "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 impl ApiServer {
     /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
-    pub(crate) fn handle_non_resource_url(
+    pub(super) fn handle_non_resource_url(
         &self,
         call: &ApiCall,
         path: &str,
