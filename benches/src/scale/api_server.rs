@@ -98,15 +98,8 @@ impl ApiRequest {
     }
 }
 
-/// Decodes a percent-encoded query parameter. Handles only ASCII, which suffices for selectors and continue tokens.
 fn percent_decode(encoded: &str) -> String {
-    let mut parts = encoded.split('%');
-    let mut decoded = parts.next().unwrap_or_default().to_owned();
-    for (code, rest) in parts.filter_map(|part| part.split_at_checked(2)) {
-        decoded.extend(u8::from_str_radix(code, 16).ok().map(char::from));
-        decoded.push_str(rest);
-    }
-    decoded
+    percent_encoding::percent_decode_str(encoded).decode_utf8_lossy().into_owned()
 }
 
 /// Serves requests until accepting a connection fails.

@@ -276,15 +276,7 @@ fn split_fields(mut bytes: &[u8]) -> Result<Vec<(u64, WireValue<'_>)>, ProtobufE
 }
 
 fn read_varint(bytes: &mut &[u8]) -> Result<u64, ProtobufError> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let [byte] = take_array::<1>(bytes)?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(ProtobufError::TooShort)
+    prost::encoding::decode_varint(bytes).map_err(|_| ProtobufError::TooShort)
 }
 
 fn take_array<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], ProtobufError> {
