@@ -175,9 +175,14 @@ pub trait World: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the recorder of the operator's calls, if this world has one.
-    fn recorder(&self) -> Option<&crate::recorder::CallRecorder> {
-        None
+    /// Returns the operator's latest requests to change the members or their objects, with their times.
+    fn latest_operator_changes(&self) -> Vec<(Duration, String)> {
+        Vec::new()
+    }
+
+    /// Returns the operator's distinct write calls since the last call of this method, oldest first.
+    fn take_operator_write_order(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// Returns the invariant violations that the test environment has detected itself. It checks continuously, so it

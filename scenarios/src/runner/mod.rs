@@ -426,8 +426,7 @@ impl<'a> ScenarioRun<'a> {
 
     fn emit_snapshot(&mut self, mut snapshot: ClusterSnapshot) {
         self.outages.has_lost_quorum |= self.has_converged && snapshot.margin < Some(0);
-        let recorder = self.user.world.recorder();
-        snapshot.write_order = recorder.map(|it| it.take_write_order()).unwrap_or_default();
+        snapshot.write_order = self.user.world.take_operator_write_order();
         (self.emit)(RunEvent::Looked(Box::new(snapshot)));
     }
 

@@ -145,7 +145,7 @@ impl ScenarioRun<'_> {
     }
 
     fn latest_operator_changes(&self) -> impl Iterator<Item = String> {
-        let changes = self.user.world.recorder().map(|it| it.latest_changes()).unwrap_or_default();
+        let changes = self.user.world.latest_operator_changes();
         let skipped = changes.len().saturating_sub(MAX_REPORTED_CHANGES);
         let latest = changes.into_iter().skip(skipped);
         latest.map(|(at, what)| format!("operator, at {:.2} s: {what}", at.as_secs_f64()))

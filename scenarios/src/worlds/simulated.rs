@@ -254,8 +254,12 @@ impl World for SimulatedWorld {
         self.recorder.take_recorded_calls()
     }
 
-    fn recorder(&self) -> Option<&CallRecorder> {
-        Some(&self.recorder)
+    fn latest_operator_changes(&self) -> Vec<(Duration, String)> {
+        self.recorder.latest_changes()
+    }
+
+    fn take_operator_write_order(&self) -> Vec<String> {
+        self.recorder.take_write_order()
     }
 
     fn detected_violations(&self) -> Vec<Violation> {
