@@ -37,12 +37,7 @@ pub(crate) mod unscripted;
 pub mod worker;
 pub mod worker_pool;
 
-use std::{
-    any::Any,
-    collections::BTreeMap,
-    panic::{AssertUnwindSafe, catch_unwind},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{mutants::PlantedBug, world::ApiAndEtcdCallCounts};
 use fault_counts::{FaultCounts, FaultInjectionTracker};
@@ -57,6 +52,7 @@ use self::{
 use crate::{
     report::{
         Verdict, explain_failure,
+        panic::{PANIC_PREFIX, catch_panic},
         run::{EventSink, RunEvent, RunOutcome, RunOutcomeWithTrace, RunRequest},
     },
     scenario::Scenario,
@@ -102,8 +98,6 @@ pub struct FailureSymptom {
     /// The violated invariant or the unmet expectation, with numbers removed.
     pub what: String,
 }
-
-const PANIC_PREFIX: &str = "panic: ";
 
 impl FuzzRunResult {
     fn from_outcome(seed: u64, outcome: &RunOutcome, writes: u64) -> Self {
@@ -194,11 +188,10 @@ pub(crate) fn run_scenario_in(
         }
         on_event(event);
     };
-    let ran = catch_unwind(AssertUnwindSafe(|| world.run(&request, &mut record)));
-    let ran = match ran {
+    let ran = match catch_panic(|| world.run(&request, &mut record)) {
         Ok(Ok(ran)) => ran,
         Ok(Err(cannot)) => RunOutcomeWithTrace::from_crash(cannot.to_string(), Duration::ZERO),
-        Err(panic) => RunOutcomeWithTrace::from_crash(panic_message(&*panic), Duration::ZERO),
+        Err(panic) => RunOutcomeWithTrace::from_crash(panic, Duration::ZERO),
     };
     let outcome = &ran.outcome;
     let violation = outcome.violations.first();
@@ -211,13 +204,6 @@ pub(crate) fn run_scenario_in(
         ..FuzzRunResult::from_outcome(seed, outcome, writes)
     };
     (attempt, ran)
-}
-
-#[must_use]
-pub fn panic_message(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-    format!("{PANIC_PREFIX}{}", text.as_deref().unwrap_or("no message"))
 }
 
 /// Normalizes a failure message by masking numbers and IDs, which differ between runs of the same failure.

@@ -8,6 +8,7 @@ mod category;
 mod comparison;
 mod impact;
 pub mod log_capture;
+pub(crate) mod panic;
 pub mod reproduce;
 pub mod run;
 mod untested;

@@ -1,17 +1,19 @@
 //! `scenarios assess`: runs each failure with several seeds, and then tries changes that may improve the worst run.
 
-use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
-    path::Path,
-    thread,
-};
+use std::{path::Path, thread};
 
 use clap::ValueEnum;
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, CommandResult, adapter_setup::into_prepared_world, bad_input_error,
-    interruption::RunInProgress, jobs, outputs, recording::RunRecording,
+    CommandError, CommandResult,
+    adapter_setup::into_prepared_world,
+    bad_input_error,
+    interruption::RunInProgress,
+    jobs,
+    option_checks::{check_etcd_option, check_kube_options},
+    outputs,
+    recording::RunRecording,
 };
 use crate::{
     assess::{Assessment, Failure, Measurement, Row, candidates},
@@ -19,11 +21,12 @@ use crate::{
         AssessArgs,
         output::{assessment as output, page, progress::ProgressSpinner},
     },
-    fuzz::panic_message,
     manifest::{Manifest, printable},
     report::{
-        Report, RunParameters, Verdict, reproduce,
-        run::{RunOutcomeWithTrace, RunRequest, WorldKind},
+        Report, RunParameters, Verdict,
+        panic::catch_panic,
+        reproduce,
+        run::{RunRequest, WorldKind},
     },
     scenario::Scenario,
     stop_signal::received_stop_signal,
@@ -66,14 +69,8 @@ pub(super) fn assess(options: &AssessArgs) -> CommandResult<Verdict> {
 }
 
 fn validate_options(options: &AssessArgs) -> CommandResult {
-    if let Some(option) =
-        options.kube.to_arguments().first().filter(|_| options.world != WorldKind::Kube)
-    {
-        return Err(bad_input_error(format!("{option} requires `--world kube`")));
-    }
-    if options.etcd.is_some() && options.world != WorldKind::Process {
-        return Err(bad_input_error("--etcd (the etcd binary) requires `--world process`"));
-    }
+    check_kube_options(options.world, &options.kube, false)?;
+    check_etcd_option(options.world, options.etcd.as_deref(), "")?;
     let saved = options.save.as_ref().map(|it| scenario_path(it, Failure::PodLoss));
     let paths = [("junit", &options.junit), ("html", &options.html), ("save", &saved)];
     paths.iter().try_for_each(|(option, path)| {
@@ -239,19 +236,13 @@ impl Assessor<'_> {
         let request =
             RunRequest { ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
         let (mut recording, began) = (RunRecording::default(), real_monotonic_time());
-        let ran = catch_unwind(AssertUnwindSafe(|| {
+        let ran = catch_panic(|| {
             self.world.run(&request, &mut |event| {
                 in_progress.iter().for_each(RunInProgress::exit_if_interrupted);
                 recording.record_event(event);
             })
-        }));
-        let crash = |panic: Box<_>| {
-            Ok(RunOutcomeWithTrace::from_crash(
-                panic_message(&*panic),
-                recording.elapsed_at_end_of_last_step(),
-            ))
-        };
-        let ran = ran.unwrap_or_else(crash).map_err(|it| CommandError::Cannot(it.to_string()))?;
+        });
+        let ran = recording.outcome_or_crash(ran)?;
         if let Some(signal) = received_stop_signal().filter(|_| ran.outcome.interrupted) {
             eprintln!("interrupted {failure}, seed {seed}");
             return Err(CommandError::StoppedBy(signal));

@@ -15,6 +15,7 @@ mod interruption;
 mod jobs;
 mod list;
 mod manual;
+mod option_checks;
 mod outputs;
 mod planted;
 mod recording;

@@ -4,8 +4,10 @@
 
 use std::time::Duration;
 
+use chaos::world::WorldSetupError;
 use simulator::determinism::real_monotonic_time;
 
+use super::{CommandError, CommandResult};
 use crate::{
     cli::output::page::{assessment::render_timeline, render_html, run_log::RunLog},
     report::{
@@ -37,10 +39,14 @@ impl RunRecording {
         event
     }
 
-    /// Returns the time from the start of the run to the end of the last completed step. In a simulation, this is
-    /// simulated time.
-    pub(super) fn elapsed_at_end_of_last_step(&self) -> Duration {
-        self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
+    /// Returns the outcome of a run under `catch_panic`. A panic becomes a crash at the end of the last completed step.
+    pub(super) fn outcome_or_crash(
+        &self,
+        ran: Result<Result<RunOutcomeWithTrace, WorldSetupError>, String>,
+    ) -> CommandResult<RunOutcomeWithTrace> {
+        let took = self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took);
+        let ran = ran.unwrap_or_else(|panic| Ok(RunOutcomeWithTrace::from_crash(panic, took)));
+        ran.map_err(|failed| CommandError::Cannot(failed.to_string()))
     }
 
     pub(super) fn build_report(

@@ -5,8 +5,9 @@
 use std::path::PathBuf;
 
 use super::{
-    CommandError, CommandResult, adapter_setup, bad_input_error, compare_worlds,
-    failed_operation_error, jobs, load_scenarios,
+    CommandError, CommandResult, adapter_setup, compare_worlds, failed_operation_error, jobs,
+    load_scenarios,
+    option_checks::{ETCD_VERSION_HINT, check_etcd_option, check_kube_options, reject_if},
     outputs::{RunOutputWriter, write_output_file},
     run_plan::{PlannedRun, RunSetup, apply_manifest, plan_runs, resolve_planted_bug},
     single_run::{FinishedRun, run_once},
@@ -115,33 +116,39 @@ fn choose_reporter(options: &RunArgs, runs: usize) -> Box<dyn RunReporter> {
 fn validate_options(options: &RunArgs) -> CommandResult {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
-    let text = if options.worlds.is_some() && options.any.adapter.is_some() {
-        "--worlds cannot be used with --adapter, because `sim` runs only this project's operator"
-    } else if !options.manifest.manifest.is_empty() && options.any.adapter.is_some() {
-        "--manifest cannot be used with --adapter, whose `create` template defines the cluster"
-    } else if options.etcd.is_some() && !process {
-        "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
-         --etcd-version"
-    } else if options.world != WorldKind::Sim && options.timeout.is_some() {
+    reject_if(
+        options.worlds.is_some() && options.any.adapter.is_some(),
+        "--worlds cannot be used with --adapter, because `sim` runs only this project's operator",
+    )?;
+    reject_if(
+        !options.manifest.manifest.is_empty() && options.any.adapter.is_some(),
+        "--manifest cannot be used with --adapter, whose `create` template defines the cluster",
+    )?;
+    check_etcd_option(options.world, options.etcd.as_deref(), ETCD_VERSION_HINT)?;
+    reject_if(
+        options.world != WorldKind::Sim && options.timeout.is_some(),
         "--timeout requires `--world sim`. With any other --world, only the scenario's own \
-         timeouts apply. Remove this option"
-    } else if options.world != WorldKind::Sim && !process && options.jobs > 1 {
+         timeouts apply. Remove this option",
+    )?;
+    reject_if(
+        options.world != WorldKind::Sim && !process && options.jobs > 1,
         "--jobs requires `--world sim` or `--world process`. With any other --world, runs execute \
-         one at a time. Remove this option"
-    } else if options.page.is_some() && options.seeds > 1 {
+         one at a time. Remove this option",
+    )?;
+    reject_if(
+        options.page.is_some() && options.seeds > 1,
         "--page writes a table with one result per scenario, so it requires a single seed. \
-         Remove --seeds"
-    } else if kube && options.trace.is_some() {
+         Remove --seeds",
+    )?;
+    reject_if(
+        kube && options.trace.is_some(),
         "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
-         recorded. Remove --trace"
-    } else if !kube && options.any.adapter.is_none() && !options.kube.to_arguments().is_empty() {
-        let args = options.kube.to_arguments();
-        let or = if args[0] == "--operator" { " or --adapter" } else { "" };
-        return Err(bad_input_error(format!("{} requires `--world kube`{or}", args[0])));
-    } else {
-        return Ok(());
-    };
-    Err(bad_input_error(text))
+         recorded. Remove --trace",
+    )?;
+    match options.any.adapter {
+        Some(_) => Ok(()),
+        None => check_kube_options(options.world, &options.kube, true),
+    }
 }
 
 fn execute_run(

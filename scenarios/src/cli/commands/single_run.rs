@@ -3,13 +3,11 @@
 //! Invariants: every report includes its reproduce command. A panic in a run becomes a crash verdict and does not end
 //! the program.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use chaos::history::History;
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, CommandResult,
+    CommandResult,
     interruption::RunInProgress,
     recording::RunRecording,
     run_plan::{PlannedRun, RunSetup},
@@ -17,10 +15,11 @@ use super::{
 };
 use crate::{
     cli::{RunArgs, output::RunReporter},
-    fuzz::panic_message,
     report::{
-        Report, RunParameters, reproduce,
-        run::{RunBehavior, RunEvent, RunOutcomeWithTrace, RunRequest},
+        Report, RunParameters,
+        panic::catch_panic,
+        reproduce,
+        run::{RunBehavior, RunEvent, RunRequest},
     },
     scenario::Scenario,
 };
@@ -61,18 +60,12 @@ pub(super) fn run_once(
         behavior.record_event(&event);
         reporter.event(&recording.record_event(event));
     };
-    let ran = catch_unwind(AssertUnwindSafe(|| match options.timeout {
+    let ran = catch_panic(|| match options.timeout {
         Some(limit) => timeout::run_with_timeout(limit, request, &mut on_event),
         None => world.run(&request, &mut on_event),
-    }));
+    });
     let wall = real_monotonic_time() - began;
-    let mut ran = match ran {
-        Ok(ran) => ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?,
-        Err(panic) => RunOutcomeWithTrace::from_crash(
-            panic_message(&*panic),
-            recording.elapsed_at_end_of_last_step(),
-        ),
-    };
+    let mut ran = recording.outcome_or_crash(ran)?;
     if let Some(remarks) = &mut ran.outcome.remarks {
         remarks.left_out = left_out;
     }

@@ -21,7 +21,10 @@ pub(super) use saved_failures::unloadable_scenario_files;
 pub(super) use worker::{worker_args, worker_spawn_error};
 
 use self::{campaign::FuzzCampaign, generator::SeededScenarioFactory, reports::CampaignOutcome};
-use super::{CommandResult, bad_input_error};
+use super::{
+    CommandResult, bad_input_error,
+    option_checks::{check_etcd_option, check_kube_options, reject_if},
+};
 use crate::{
     cli::FuzzArgs,
     report::{Verdict, run::WorldKind},
@@ -50,19 +53,17 @@ pub(super) fn run_fuzz(options: &FuzzArgs) -> CommandResult<Verdict> {
 
 fn validate_world_options(options: &FuzzArgs) -> CommandResult {
     let is_kube = options.world == WorldKind::Kube;
-    let text = if options.world == WorldKind::Serve {
-        "`scenarios fuzz` supports `--world sim`, `--world process` and `--world kube`"
-    } else if options.etcd.is_some() && options.world != WorldKind::Process {
-        "--etcd (the etcd binary) requires `--world process`"
-    } else if is_kube && options.jobs > 1 {
+    reject_if(
+        options.world == WorldKind::Serve,
+        "`scenarios fuzz` supports `--world sim`, `--world process` and `--world kube`",
+    )?;
+    check_etcd_option(options.world, options.etcd.as_deref(), "")?;
+    reject_if(
+        is_kube && options.jobs > 1,
         "`--world kube` runs one scenario at a time, because their faults share the nodes. Remove \
-         --jobs"
-    } else if let Some(option) = options.kube.to_arguments().first().filter(|_| !is_kube) {
-        return Err(bad_input_error(format!("{option} requires `--world kube`")));
-    } else {
-        return Ok(());
-    };
-    Err(bad_input_error(text))
+         --jobs",
+    )?;
+    check_kube_options(options.world, &options.kube, false)
 }
 
 pub(super) fn run_campaign(

@@ -20,8 +20,11 @@ use serde_json::json;
 
 use self::{journal::SoakJournal, metrics::SoakMetrics};
 use super::{
-    CommandError, CommandResult, adapter_setup::into_prepared_world, bad_input_error,
+    CommandError, CommandResult,
+    adapter_setup::into_prepared_world,
+    bad_input_error,
     fuzz::selected_fault_kinds,
+    option_checks::{ETCD_VERSION_HINT, check_etcd_option, reject_if},
 };
 use crate::{
     cli::{self, ScenarioGeneratorKind},
@@ -253,21 +256,21 @@ fn initial_scenario(options: &cli::SoakArgs, manifest: Option<&Manifest>) -> Sce
 }
 
 fn validate_options(options: &cli::SoakArgs) -> CommandResult {
-    let text = if options.etcd.is_some() && options.world != WorldKind::Process {
-        "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
-         --etcd-version"
-    } else if options.metrics.is_some() && options.world == WorldKind::Process {
+    check_etcd_option(options.world, options.etcd.as_deref(), ETCD_VERSION_HINT)?;
+    reject_if(
+        options.metrics.is_some() && options.world == WorldKind::Process,
         "--metrics is unreachable with `--world process`, which runs in a private network \
-         namespace. Remove --metrics, and read soak.jsonl in the --out directory instead"
-    } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
-        "the sum of --days and --hours must be between 0 and 3650 days"
-    } else if options.days == 0.0 && options.hours == 0.0 {
+         namespace. Remove --metrics, and read soak.jsonl in the --out directory instead",
+    )?;
+    reject_if(
+        !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)),
+        "the sum of --days and --hours must be between 0 and 3650 days",
+    )?;
+    reject_if(
+        options.days == 0.0 && options.hours == 0.0,
         "the soak run needs a duration. Set it with --days or --hours (simulated time with \
-         `--world sim`)"
-    } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
-        return Err(bad_input_error(format!("--backups: {why}")));
-    } else {
-        return Ok(());
-    };
-    Err(bad_input_error(text))
+         `--world sim`)",
+    )?;
+    let schedule = options.backups.map(cron_schedule).transpose();
+    schedule.map(drop).map_err(|why| bad_input_error(format!("--backups: {why}")))
 }
