@@ -1,5 +1,5 @@
 //! Records of operator calls that can destroy data. Each record says which members and volumes held the cluster's data
-//! just before the call. The [`crate::invariants`] decide which calls are violations.
+//! just before the call. The invariants in `scenarios` decide which calls are violations.
 //!
 //! A call is recorded only if it took effect. The location of the data is read from Kubernetes objects and disks, not
 //! from the cluster's status.
@@ -95,19 +95,16 @@ impl ClusterDataPlacement {
     }
 }
 
-#[cfg(test)]
-pub(crate) mod example {
+// Public for the tests of `scenarios`. A feature would make `cargo test` compile this crate again.
+#[doc(hidden)]
+pub mod example {
     //! Test helpers that build destructive calls. Member N has its data on the PVC `data-N`.
 
     use super::*;
     use crate::Observation;
 
     /// Builds a test [`ClusterDataPlacement`] with voter IDs 1 to `voters`. The members in `holders` have identical data.
-    pub(crate) fn data_placement(
-        wanted: u32,
-        voters: u64,
-        holders: &[u64],
-    ) -> ClusterDataPlacement {
+    pub fn data_placement(wanted: u32, voters: u64, holders: &[u64]) -> ClusterDataPlacement {
         let claims = |but: u64| {
             let peers = holders.iter().filter(move |id| **id != but);
             peers.map(|id| format!("data-{id}")).collect()
@@ -126,7 +123,7 @@ pub(crate) mod example {
         }
     }
 
-    pub(crate) fn observation_with_call(
+    pub fn observation_with_call(
         act: DestructiveCallEffect,
         before: ClusterDataPlacement,
     ) -> Observation {
@@ -135,7 +132,7 @@ pub(crate) mod example {
         Observation { destructive_calls: vec![call], ..Observation::default() }
     }
 
-    pub(crate) fn claim_names(members: &[u64]) -> BTreeSet<String> {
+    pub fn claim_names(members: &[u64]) -> BTreeSet<String> {
         members.iter().map(|id| format!("data-{id}")).collect()
     }
 }

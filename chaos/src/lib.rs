@@ -1,10 +1,10 @@
-//! Fault injection, planted bugs, client traffic, history checkers and cluster invariants.
+//! Fault injection, planted bugs, client traffic, history checkers, and the observations that `scenarios` checks.
 //!
 //! Checks use only what was recorded. For example, they never guess whether a write that timed out took effect. This
 //! crate is independent of the scenario language and of the operator's planner.
 //!
 //! Reading order: [`world`] (what a fault can act on), [`faults`] and [`targeting`], [`traffic`] and [`history`]
-//! (clients), [`observation`], [`recorder`] and [`invariants`] (the cluster), [`violation`], and [`mutants`].
+//! (clients), [`observation`] and [`recorder`] (the cluster), [`violation`], and [`mutants`].
 
 pub mod adapter;
 pub mod destructive_call;
@@ -12,7 +12,6 @@ pub mod faults;
 pub mod history;
 pub mod idle_budget;
 pub mod inspect;
-pub mod invariants;
 pub mod json_path;
 pub mod mutants;
 pub mod observation;

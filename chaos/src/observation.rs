@@ -303,14 +303,15 @@ impl Observation {
     }
 }
 
-#[cfg(test)]
-pub(crate) mod example {
+// Public for the tests of `scenarios`. A feature would make `cargo test` compile this crate again.
+#[doc(hidden)]
+pub mod example {
     //! Builders for observations in tests.
 
     use super::*;
 
     /// Builds the pod `demo-<index>`. Its member has the ID `index + 1` and reports member 1 as the leader.
-    pub(crate) fn pod(index: u64, list: &[ListedMember]) -> ObservedPod {
+    pub fn pod(index: u64, list: &[ListedMember]) -> ObservedPod {
         let listed = list.iter().find(|listed| listed.id == index + 1);
         let learner = listed.is_some_and(|listed| listed.learner);
         let list = MemberList { linearizable: true, members: list.to_vec() };
@@ -334,20 +335,20 @@ pub(crate) mod example {
         }
     }
 
-    pub(crate) fn voter(id: u64) -> ListedMember {
+    pub fn voter(id: u64) -> ListedMember {
         ListedMember { id, name: format!("demo-{}", id - 1), learner: false }
     }
 
-    pub(crate) fn learner(id: u64) -> ListedMember {
+    pub fn learner(id: u64) -> ListedMember {
         ListedMember { learner: true, ..voter(id) }
     }
 
-    pub(crate) fn unstarted_voter(id: u64) -> ListedMember {
+    pub fn unstarted_voter(id: u64) -> ListedMember {
         ListedMember { name: String::new(), ..voter(id) }
     }
 
     /// Builds an observation at second `at` with the member list `list` and a pod for each ID in `running`.
-    pub(crate) fn observation_at(
+    pub fn observation_at(
         at: u64,
         applied: u64,
         list: &[ListedMember],
@@ -355,7 +356,7 @@ pub(crate) mod example {
     ) -> Observation {
         let pods = running.iter().map(|id| {
             let mut pod = pod(id - 1, list);
-            pod.member.as_mut().unwrap().applied = applied;
+            pod.member.iter_mut().for_each(|member| member.applied = applied);
             pod
         });
         let resource = ObservedCluster {

@@ -13,7 +13,7 @@ pub struct Violation {
     pub evidence: String,
 }
 
-/// Prints what was observed, without naming the violated invariant. For that, use [`Violation::describe_violated_invariant`].
+/// Prints what was observed, without naming the violated invariant.
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.evidence)

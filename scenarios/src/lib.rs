@@ -3,15 +3,15 @@
 //! Invariant: every run ends with a verdict and a command that reproduces it.
 //!
 //! Reading order: [`scenario`] (the language), [`runner`], [`client`] (the user's actions), [`worlds`], [`report`],
-//! [`fuzz`] (generated scenarios) and [`cli`]. Faults and checks are in the `chaos` crate.
+//! [`fuzz`] (generated scenarios) and [`cli`]. The checks are in [`checks`], and the faults in the `chaos` crate.
 
 mod assess;
+pub mod checks;
 pub mod cli;
 pub mod client;
 pub mod fuzz;
 pub mod inputs;
 mod manifest;
-mod oracles;
 pub mod report;
 pub mod runner;
 pub mod scenario;

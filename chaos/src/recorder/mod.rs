@@ -1,6 +1,6 @@
 //! Records each operator call that can destroy data, and which members and volumes held the data just before the call.
 //!
-//! This crate's invariant checks later use the records to decide whether a call was safe. The recorder never changes a
+//! The invariants in `scenarios` later use the records to decide whether a call was safe. The recorder never changes a
 //! call, and skips calls that the server rejects. It reads objects and volumes directly, so it needs a
 //! simulated Kubernetes.
 

@@ -18,9 +18,9 @@ use tokio::{sync::watch, time::Instant};
 use super::{
     ApiAndEtcdCallCounts,
     neighbours::{detect_cross_tenant_write, is_in_other_tenant_namespace},
+    write_rate::WriteRateTracker,
 };
 use crate::{
-    invariants::no_write_storm::WriteRateTracker,
     observation::ForbiddenBehavior,
     targeting::{OperatorCall, OperatorKillTiming},
 };
@@ -301,7 +301,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::invariants::no_write_storm::MAX_WRITES_TO_OBJECT_PER_WINDOW;
+    use crate::world::write_rate::MAX_WRITES_TO_OBJECT_PER_WINDOW;
 
     fn call(to: CallDestination, name: &str) -> OutgoingCall {
         let writes = !name.starts_with("GET ") && name != "MemberList";

@@ -18,6 +18,7 @@ mod store_objects;
 mod under_test;
 mod volume;
 mod volume_snapshots;
+mod write_rate;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 

@@ -8,8 +8,8 @@ use kube::api::DeleteParams;
 use super::{
     KubeErrorContext, User,
     manual_edits::{PODS, PVCS},
+    recommended_commands::{RecommendedCommandScheduler, RecommendedKubectlCommand},
 };
-use crate::oracles::advice::{RecommendedCommandScheduler, RecommendedKubectlCommand};
 
 impl User {
     pub(crate) async fn configure_recommended_command_scheduler(

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::{
     CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
     manual_edits::{PODS, PVCS, ResourceType},
+    object_fields::FlattenedObjectFields,
 };
-use crate::oracles::objects::FlattenedObjectFields;
 
 const NETWORK_POLICIES: ResourceType =
     ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");

@@ -14,8 +14,10 @@ use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResp
 use parking_lot::Mutex;
 use simulator::clock::Clock;
 
-use super::User;
-use crate::oracles::ledger::{ClientWriteLedger, WriteId};
+use super::{
+    User,
+    write_ledger::{ClientWriteLedger, WriteId},
+};
 
 const WRITE_LEDGER_KEY: &str = "scenarios/ledger";
 pub(crate) const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);

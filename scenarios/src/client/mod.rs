@@ -30,8 +30,10 @@ mod manual_edits;
 mod member_connections;
 mod members;
 mod neighbours;
+pub(crate) mod object_fields;
 pub mod objects;
 mod observe;
+pub(crate) mod recommended_commands;
 mod resource;
 mod restore_target;
 mod runner_support;
@@ -39,6 +41,7 @@ mod third_party_tools;
 mod user_objects;
 mod velero;
 mod warnings;
+pub(crate) mod write_ledger;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -57,6 +60,7 @@ pub(crate) use issuer::ISSUER_NAME;
 pub(crate) use ledger::LOST_WRITE_CHECK_INTERVAL;
 pub(crate) use manual_edits::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
 pub use objects::UserOwnedObject;
+pub(crate) use observe::KubernetesObjects;
 use observe::ParsedClusterCache;
 use parking_lot::Mutex;
 pub use runner_support::LeftoverObjects;
@@ -65,8 +69,8 @@ pub(crate) use warnings::WarningEvent;
 
 use self::{
     endpoint::EtcdEndpointConnector, member_connections::MemberConnections, members::MemberClients,
+    recommended_commands::RecommendedCommandScheduler,
 };
-use crate::oracles::advice::RecommendedCommandScheduler;
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
 /// etcd members that the operator does not manage.

@@ -25,7 +25,6 @@ use simulator::{
 };
 
 use super::{ClusterAndPods, KubeErrorContext, User, UserResult};
-use crate::oracles::facts::KubernetesObjects;
 
 /// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +33,19 @@ pub(super) struct UnparsedClusterObjects {
     pub(super) pods: Vec<Arc<Value>>,
     /// All PVCs in the namespace.
     claims: Vec<Arc<Value>>,
+}
+
+/// The objects of the cluster's namespace, and the nodes.
+#[derive(Debug, Default)]
+pub(crate) struct KubernetesObjects {
+    pub(crate) cluster: Arc<Value>,
+    pub(crate) stateful_set: Arc<Value>,
+    pub(crate) pods: Vec<Arc<Value>>,
+    pub(crate) services: Vec<Arc<Value>>,
+    pub(crate) secrets: Vec<Arc<Value>>,
+    pub(crate) config_maps: Vec<Arc<Value>>,
+    pub(crate) quotas: Vec<Arc<Value>>,
+    pub(crate) nodes: Vec<Arc<Value>>,
 }
 
 impl User {

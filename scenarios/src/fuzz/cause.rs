@@ -6,7 +6,9 @@ use chaos::Violation;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    oracles::{durability::NO_AVOIDABLE_WRITE_LOSS_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT},
+    checks::oracles::{
+        durability::NO_AVOIDABLE_WRITE_LOSS_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT,
+    },
     report::{
         Verdict,
         log_capture::{LoggedPlannerDecision, NO_ERROR_LOGGED_INVARIANT},

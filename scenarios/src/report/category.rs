@@ -1,12 +1,13 @@
 //! The categories in which a score card counts failures.
 
-use chaos::invariants::{
+use serde::{Deserialize, Serialize};
+
+use crate::checks::invariants::{
     Invariant, available_is_accurate::AvailableConditionIsAccurate,
     one_membership_change::OneMembershipChangeAtATime, quorum_is_kept::QuorumIsKept,
     ready_count_is_accurate::ReadyCountIsAccurate,
     unowned_objects_untouched::UnownedObjectsUntouched,
 };
-use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -27,7 +27,9 @@ pub use impact::ClientImpact;
 use serde::{Deserialize, Serialize};
 
 pub use self::untested::{UntestedFault, UntestedFaultReason};
-use crate::scenario::run_options::unexpected_pass_message;
+use crate::{
+    checks::invariants::describe_violated_invariant, scenario::run_options::unexpected_pass_message,
+};
 
 /// How long a fuzzing run continues after an invariant violation, to show the immediate effects. Minimized scenarios
 /// and failure diagrams end at the same point.
@@ -254,7 +256,7 @@ pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec
         };
         let is_logged_error = violation.invariant == log_capture::NO_ERROR_LOGGED_INVARIANT;
         let why = if is_logged_error { ", because the operator logged an error" } else { "" };
-        lines.push(format!("rule: {}{why}{again}", violation.describe_violated_invariant()));
+        lines.push(format!("rule: {}{why}{again}", describe_violated_invariant(violation)));
     }
     lines.extend(status_lines.iter().cloned());
     lines

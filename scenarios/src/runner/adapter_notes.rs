@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use chaos::{
-    invariants::ready_count_is_accurate::ReadyCountIsAccurate, observation::ForbiddenBehavior,
-};
+use chaos::observation::ForbiddenBehavior;
 use simulator::kubernetes::api::resource::PODS;
 
 use super::{RunFailure, ScenarioRun, StepResult};
-use crate::report::{AdapterNotes, ScoreCardFailureCategory, Verdict};
+use crate::{
+    checks::invariants::ready_count_is_accurate::ReadyCountIsAccurate,
+    report::{AdapterNotes, ScoreCardFailureCategory, Verdict},
+};
 
 /// Error texts that indicate a simulator limitation. The simulator reports "not modelled". Go clients report "no
 /// matches for kind" when the API server does not serve a kind.

@@ -1,4 +1,4 @@
-//! Gives the checks in [`crate::oracles::facts`] the objects and the backup store.
+//! Gives the checks in [`crate::checks::facts`] the objects and the backup store.
 
 use chaos::{Observation, Violation};
 

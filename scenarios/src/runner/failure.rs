@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use chaos::{Violation, world::WorldOperationError};
 
-use crate::oracles::facts::FACT_RULES_WITH_DEADLINE;
-use crate::report::{ScoreCardFailureCategory, Verdict};
+use crate::{
+    checks::is_missed_deadline,
+    report::{ScoreCardFailureCategory, Verdict},
+};
 
 pub(super) type StepResult = Result<(), RunFailure>;
 
@@ -56,13 +58,9 @@ pub(super) fn can_slow_host_explain(violations: &[Violation], run_result: &StepR
     is_end_explained && violations.iter().all(is_missed_deadline)
 }
 
-fn is_missed_deadline(violation: &Violation) -> bool {
-    violation.is_missed_deadline() || FACT_RULES_WITH_DEADLINE.contains(&violation.invariant)
-}
-
 #[cfg(test)]
 mod tests {
-    use chaos::invariants::{Invariant, ready_count_is_accurate::ReadyCountIsAccurate};
+    use crate::checks::invariants::{Invariant, ready_count_is_accurate::ReadyCountIsAccurate};
 
     use super::*;
 

@@ -29,7 +29,6 @@ use std::{
 use chaos::{
     Observation, Violation,
     history::{HistorySummary, latency::ClientLatencies},
-    invariants::{Invariant, InvariantMonitor},
     traffic::{Traffic, Watcher},
     world::ApiAndEtcdCallCounts,
 };
@@ -41,8 +40,11 @@ use self::{
 };
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
+    checks::{
+        facts::FactChecks,
+        invariants::{Invariant, InvariantMonitor},
+    },
     client::User,
-    oracles::facts::FactChecks,
     report::{
         RUN_TIME_AFTER_VIOLATION, StepReport, TimelineEntry, TimelineEntrySource, UntestedFault,
         Verdict,
@@ -50,11 +52,14 @@ use crate::{
     },
     scenario::{
         Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
-        actions::EffectOnClusterData::{
-            Created, Deleted, MembersChange, Recreated, RestoredInPlace, RestoredIntoNewCluster,
-            Unchanged,
+        actions::{
+            EffectOnClusterData::{
+                Created, Deleted, MembersChange, Recreated, RestoredInPlace,
+                RestoredIntoNewCluster, Unchanged,
+            },
+            external::CREATE_UNMANAGED_OBJECT,
+            manual_changes::DELETE_PVCS,
         },
-        actions::{external::CREATE_UNMANAGED_OBJECT, manual_changes::DELETE_PVCS},
         slot::SlotValue,
     },
 };

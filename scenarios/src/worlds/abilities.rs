@@ -5,9 +5,11 @@
 use std::{collections::BTreeSet, fmt, path::Path};
 
 use chaos::{
-    invariants::inactive_invariants,
     mutants::PlantedBug,
-    world::{Ability, Ability::*, WorldSetupError},
+    world::{
+        Ability::{self, *},
+        WorldSetupError,
+    },
 };
 
 use super::{
@@ -15,6 +17,7 @@ use super::{
     kube::{self, KubeOptions},
 };
 use crate::{
+    checks::invariants::inactive_invariants,
     report::{log_capture::NO_ERROR_LOGGED_INVARIANT, run::WorldKind},
     scenario::{EtcdVersion, Expectation, Instruction, Scenario},
 };
@@ -206,7 +209,7 @@ impl WorldAbilities {
         let mut checks = inactive_invariants(|it| self.has(it));
         if !self.has_all(&[ControlKubernetes, OwnOperator]) {
             checks.push(NO_ERROR_LOGGED_INVARIANT.to_owned());
-            checks.extend(crate::oracles::facts::FACT_RULES.map(str::to_owned));
+            checks.extend(crate::checks::facts::FACT_RULES.map(str::to_owned));
         }
         checks
     }

@@ -25,7 +25,7 @@ mod third_party;
 
 use std::{fmt::Display, path::Path, process::ExitCode, sync::Arc};
 
-use chaos::{adapter::Adapter, invariants::PANIC_RULE, world::WorldSetupError};
+use chaos::{adapter::Adapter, world::WorldSetupError};
 use kube::{KubeOptions, connection::KubeConnection, host_commands::ConfiguredHostShellCommands};
 #[cfg(target_os = "linux")]
 use process::{EtcdBinary, NamespaceSandbox, SandboxProcessRole, enter_sandbox};
@@ -35,6 +35,7 @@ use third_party::ThirdPartyOperator;
 pub(crate) use self::abilities::{MissingAbilities, WorldAbilities};
 pub use crate::report::{SimulationCost, run::RunRequest};
 use crate::{
+    checks::invariants::PANIC_RULE,
     report::run::{EventSink, RunOutcomeWithTrace, WorldKind},
     scenario::{EtcdVersion, parse_version},
 };

@@ -8,9 +8,13 @@ use std::{
     time::Duration,
 };
 
-use chaos::invariants::available_is_accurate::QUORUM_LOSS_REPORT_TIMEOUT;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::{Api, ResourceExt, api::DeleteParams, api::ListParams, runtime::wait::await_condition};
+use kube::{
+    Api, ResourceExt,
+    api::{DeleteParams, ListParams},
+    runtime::wait::await_condition,
+};
+use scenarios::checks::QUORUM_LOSS_REPORT_TIMEOUT;
 use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,

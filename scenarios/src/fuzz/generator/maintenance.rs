@@ -6,19 +6,21 @@
 
 use std::time::Duration;
 
-use chaos::invariants::pause_is_respected::PAUSE_GRACE_PERIOD;
 use rand::Rng;
 
 use super::{
     ScenarioGenerator, disasters::expect_status_contains, expect_in_time, push_heal,
     wait_instruction,
 };
-use crate::scenario::{
-    Expectation, Instruction, Step,
-    actions::{
-        cluster::LIMIT_MEMORY,
-        maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESUME},
-        manual_changes::DELETE_CA_SECRET,
+use crate::{
+    checks::invariants::pause_is_respected::PAUSE_GRACE_PERIOD,
+    scenario::{
+        Expectation, Instruction, Step,
+        actions::{
+            cluster::LIMIT_MEMORY,
+            maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESUME},
+            manual_changes::DELETE_CA_SECRET,
+        },
     },
 };
 

@@ -2,7 +2,7 @@
 //!
 //! Each seed uses only a random subset of the [inputs](crate::inputs) and operations, so that the chosen ones often
 //! interact (Groce et al., "Swarm Testing", ISSTA 2012). The generator does not predict what should happen. Instead,
-//! generic checks ([oracles](crate::oracles)) judge the run.
+//! generic checks ([oracles](crate::checks::oracles)) judge the run.
 
 mod ending;
 mod episode;

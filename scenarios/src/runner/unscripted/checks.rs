@@ -16,9 +16,9 @@ use super::{
     state::{degraded_reason, parse_major_minor},
 };
 use crate::{
-    client::second_cluster_name,
+    checks::oracles::spec,
+    client::{object_fields::FlattenedObjectFields, recommended_commands, second_cluster_name},
     inputs::{INPUT_TABLE, YamlFlowMapping},
-    oracles::{advice, objects::FlattenedObjectFields, spec},
     report::{TimelineEntrySource, Verdict},
     runner::expect::expectation_timeout_failure,
     scenario::{Expectation, Oracle},
@@ -161,7 +161,7 @@ impl ScenarioRun<'_> {
     /// Whether there is no backup, and the status asks the user to save a snapshot by hand.
     fn needs_manual_snapshot(&self, resource: &ObservedCluster) -> bool {
         !self.has_completed_backup()
-            && advice::mentions_manual_step(resource, "`etcdctl snapshot save`")
+            && recommended_commands::mentions_manual_step(resource, "`etcdctl snapshot save`")
     }
 
     fn diagnose_unmet_expectation(
@@ -223,7 +223,7 @@ impl ScenarioRun<'_> {
             && tls["clientCertificates"] != false;
         *self.user.has_created_etcd_user.lock()
             && !are_required
-            && advice::mentions_manual_step(resource, "spec.tls.clientCertificates")
+            && recommended_commands::mentions_manual_step(resource, "spec.tls.clientCertificates")
     }
 
     fn why_join_is_impossible(&self, observed: &Observation) -> Option<&'static str> {
@@ -251,7 +251,7 @@ impl ScenarioRun<'_> {
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> Option<&'static str> {
-        let advises = |step| advice::mentions_manual_step(resource, step);
+        let advises = |step| recommended_commands::mentions_manual_step(resource, step);
         let may_lack_data =
             self.oracles.is_damaged || self.oracles.last_acked_write_sent_at().is_none();
         let has_mesh = self.scenario.surroundings.environment.denies_metrics;
@@ -282,7 +282,10 @@ impl ScenarioRun<'_> {
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
-        if advice::mentions_manual_step(resource, "To start now, approve maintenance-approved-at") {
+        if recommended_commands::mentions_manual_step(
+            resource,
+            "To start now, approve maintenance-approved-at",
+        ) {
             let why = "a relaxed anti-affinity rule takes effect only after a maintenance approval";
             return Some(DeadEnd(ManualRecovery, why.to_owned()));
         }
@@ -302,7 +305,7 @@ impl ScenarioRun<'_> {
         let has_external_copy = observed.external_pods.iter().any(|pod| pod.member.is_some());
         if (reason == "QuorumLost" || reason == "MembershipUnknown" && oracles.is_damaged)
             && has_external_copy
-            && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_ADVICE)
+            && recommended_commands::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_ADVICE)
         {
             let why = "quorum recovery needs the user to stop the external members, which this \
                        test does not do";
@@ -354,7 +357,9 @@ impl ScenarioRun<'_> {
         let named = copies.iter().find(|pod| {
             let mut members = self.user.member_ids_with_data(pod).into_iter();
             has_no_voter
-                && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
+                && members.any(|id| {
+                    recommended_commands::recommends_database_restore(resource, &pod.name, id)
+                })
         })?;
         Some(DeadEnd(
             ManualRecovery,

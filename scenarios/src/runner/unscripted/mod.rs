@@ -1,6 +1,6 @@
 //! Runs unscripted (randomly generated) scenarios, whose actions may overlap in any way.
 //!
-//! An action that is impossible in the current state is skipped. The checks in [`crate::oracles`] verify the result.
+//! An action that is impossible in the current state is skipped. The checks in [`crate::checks::oracles`] verify the result.
 //!
 //! Test clients keep running through quorum loss. They stop during operations that may lose writes, such as a restore,
 //! and then restart with an empty request log. One extra client never stops, so that lost writes are still detected
@@ -18,13 +18,15 @@ use chaos::{
 pub(super) use self::state::UnscriptedOracleState;
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
-    client::{Cluster, User},
-    inputs::placeholder,
-    oracles::{
-        advice,
-        advice::RecommendedKubectlCommand::{self, Annotate, Delete},
-        durability::DataRecoveryRequestKind::Restore,
+    checks::oracles::durability::DataRecoveryRequestKind::Restore,
+    client::{
+        Cluster, User,
+        recommended_commands::{
+            self,
+            RecommendedKubectlCommand::{self, Annotate, Delete},
+        },
     },
+    inputs::placeholder,
     report::{TimelineEntrySource, Verdict, run::DiagramMarkerKind},
     scenario::{
         Step, UserAction,
@@ -181,7 +183,7 @@ impl ScenarioRun<'_> {
 
     fn is_recommended_by_status(&self, command: &RecommendedKubectlCommand) -> bool {
         let resource = self.last.iter().flat_map(|observed| &observed.resource);
-        resource.flat_map(advice::recommended_commands).any(|it| it == *command)
+        resource.flat_map(recommended_commands::recommended_commands).any(|it| it == *command)
     }
 
     async fn expand_placeholders(&mut self, text: &str) -> Result<String, RunFailure> {

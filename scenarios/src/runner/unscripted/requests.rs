@@ -7,8 +7,8 @@ use operator::cluster::identity::{
 use serde_json::Value;
 
 use super::{RunFailure, ScenarioRun, StepResult};
-use crate::oracles::{
-    durability::{
+use crate::checks::{
+    oracles::durability::{
         DataRecoveryRequestKind::{self, NewCluster, QuorumRecovery, Restore, ReuseVolumes},
         RecoveryRequest, RevisionThatMustSurvive,
     },

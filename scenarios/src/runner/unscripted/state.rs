@@ -9,12 +9,16 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::dead_end::DeadEndKind;
-use crate::client::LOST_WRITE_CHECK_INTERVAL;
-use crate::oracles::{
-    durability::{DataHistoryId, PendingRecoveryRequests, RecoveryOutcomeEvidence},
-    facts::restorable_times,
-    ledger::ClientWriteLedger,
-    spec::SpecComplianceOracle,
+use crate::{
+    checks::{
+        facts::restorable_times,
+        lineage::{DataHistoryId, read_cluster_data_lineage},
+        oracles::{
+            durability::{PendingRecoveryRequests, RecoveryOutcomeEvidence},
+            spec::SpecComplianceOracle,
+        },
+    },
+    client::{LOST_WRITE_CHECK_INTERVAL, write_ledger::ClientWriteLedger},
 };
 
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
@@ -160,26 +164,6 @@ impl UnscriptedOracleState {
         }
         violations
     }
-}
-
-/// Reads the identity of an EtcdCluster's data: its UID, etcd cluster ID and quorum recovery count. Returns `None`
-/// while the status has no cluster ID.
-fn read_cluster_data_lineage(
-    cluster: &Value,
-    previous: &DataHistoryId,
-    now: Timestamp,
-) -> Option<DataHistoryId> {
-    let mut lineage = DataHistoryId {
-        uid: cluster["metadata"]["uid"].as_str()?.to_owned(),
-        cluster_id: cluster["status"]["clusterID"].as_str()?.to_owned(),
-        recoveries: cluster["status"]["recoveries"].as_u64().unwrap_or(0),
-        since: previous.since,
-    };
-    if lineage != *previous {
-        // If the UID is unchanged, a restore or quorum recovery has just happened.
-        lineage.since = (lineage.uid == previous.uid).then_some(now);
-    }
-    Some(lineage)
 }
 
 pub(super) fn parse_major_minor(version: &str) -> Option<(u16, u16)> {

@@ -9,8 +9,7 @@ use serde_json::Value;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, UserAction};
 use crate::{
-    client::User,
-    oracles::advice::StatusAdviceFollowingPolicy,
+    client::{User, recommended_commands::StatusAdviceFollowingPolicy},
     scenario::{
         MAX_CLUSTER_SIZE,
         state::{ScenarioState, require_condition},

@@ -12,10 +12,7 @@ use std::{
     time::Duration,
 };
 
-use chaos::{
-    invariants::ready_count_is_accurate::READY_COUNT_GRACE_PERIOD,
-    world::{Ability, OperatorInterceptor, WorldSetupError},
-};
+use chaos::world::{Ability, OperatorInterceptor, WorldSetupError};
 use futures::FutureExt;
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -40,6 +37,7 @@ use super::{
     world::KubeWorld,
 };
 use crate::{
+    checks::invariants::ready_count_is_accurate::READY_COUNT_GRACE_PERIOD,
     client::{NAME_FRAGMENTS_OF_EXTRA_PVCS, User},
     report::{
         TimelineEntry, TimelineEntrySource, Verdict,

@@ -9,17 +9,15 @@ use std::{
 };
 
 use chaos::{
-    Observation, Violation,
-    adapter::Adapter,
-    faults::FaultInjector,
-    inspect,
-    invariants::{Invariant, ready_count_is_accurate::ReadyCountIsAccurate},
+    Observation, Violation, adapter::Adapter, faults::FaultInjector, inspect,
     world::WorldOperationError,
 };
 use kube::Client;
 use parking_lot::Mutex;
 use simulator::clock::Clock;
 use tokio::time::{MissedTickBehavior, interval, timeout};
+
+use crate::checks::invariants::{Invariant, ready_count_is_accurate::ReadyCountIsAccurate};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 

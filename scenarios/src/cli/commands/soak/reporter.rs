@@ -18,6 +18,7 @@ use super::{
     metrics::SoakMetrics,
 };
 use crate::{
+    checks::invariants::describe_violated_invariant,
     cli::{
         self,
         commands::CommandResult,
@@ -315,7 +316,7 @@ impl<'a> SoakReporter<'a> {
         text.extend(outcome.latency.iter().map(ToString::to_string));
         text.extend(describe_environment_limits(&outcome.inactive_checks, &[]));
         if outcome.verdict != Verdict::Pass {
-            let rule = outcome.violations.first().map(|it| it.describe_violated_invariant());
+            let rule = outcome.violations.first().map(describe_violated_invariant);
             text.extend(rule.map(|rule| format!("rule: {rule}")));
             text.extend(outcome.said.iter().cloned());
             text.extend(self.episode.episode_summary_lines());
