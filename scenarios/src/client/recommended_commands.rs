@@ -37,22 +37,6 @@ pub(crate) fn recommended_commands(
     })
 }
 
-/// Whether a status condition recommends a restore from one member's database file. `member_id` identifies the member,
-/// and `pod` names the pod whose PVC holds the file.
-pub(crate) fn recommends_database_restore(
-    resource: &ObservedCluster,
-    pod: &str,
-    member_id: u64,
-) -> bool {
-    let source = format!("-{pod}}}}}, file: {member_id:016x}/member/snap/db}}");
-    resource.conditions.iter().any(|it| it.message.contains(&source))
-}
-
-/// Whether a condition message contains `step`, a manual step that the simulated user cannot perform.
-pub(crate) fn mentions_manual_step(resource: &ObservedCluster, step: &str) -> bool {
-    resource.conditions.iter().any(|it| it.message.contains(step))
-}
-
 fn parse_annotate_command(command: &str) -> Option<RecommendedKubectlCommand> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // Placeholders stand for the time that the shell would insert and the backup name that the user would.
@@ -153,16 +137,6 @@ mod tests {
         let mut quoting = resource_with_message("the annotation has \"`kubectl delete pod a`\"");
         quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
         assert_eq!(recommended_commands(&quoting).next(), None);
-    }
-
-    #[test]
-    fn a_database_is_named_by_its_claim_and_its_data_directory() {
-        let advice = resource_with_message(
-            "`{store: {volume: {claimName: data-a-demo-1}}, file: 000000000000001f/member/snap/db}`",
-        );
-        assert!(recommends_database_restore(&advice, "demo-1", 0x1f));
-        assert!(!recommends_database_restore(&advice, "demo-0", 0x1f));
-        assert!(!recommends_database_restore(&advice, "demo-1", 0x2f));
     }
 
     #[test]

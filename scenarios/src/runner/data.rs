@@ -36,7 +36,7 @@ impl ScenarioRun<'_> {
                     user.find_point_in_time_restore_mismatch().await
                 });
                 fail_if_unsafe(expectation, differs.await?)?;
-                self.start_traffic_with_empty_history();
+                self.clients.start_traffic_with_empty_history();
                 Ok(())
             }
             Expectation::MomentStored { within } => {

@@ -12,8 +12,16 @@ use chaos::{
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_if_unsafe};
 use crate::{
+    checks::expectations::{
+        check_condition, check_status_is_current, check_status_mentions, last_passed_drill_time,
+        pod_identities,
+    },
     client::User,
-    report::{Verdict, format_count, run::RunEvent},
+    report::{
+        ScoreCardFailureCategory::{self, Data, GetsThere, Manners},
+        Verdict, format_count,
+        run::RunEvent,
+    },
     scenario::{self, Expectation, Span},
 };
 
@@ -47,7 +55,51 @@ const FIRST_ACKNOWLEDGED_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER_CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl ScenarioRun<'_> {
-    pub(super) async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
+    /// Checks `expectation`. If it passes, marks the faults injected so far as tested. `Expectation::NoViolation` marks
+    /// no faults, because it can pass before a fault has taken effect.
+    pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
+        if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
+            if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
+                stopped.category = self.failure_category(expectation, stopped.verdict);
+            }
+            for fault in self.faults.describe_pending_faults() {
+                self.events.add_note(format!(
+                    "the expectation failed while the fault `{fault}` was still waiting for its trigger"
+                ));
+            }
+            return Err(stopped);
+        }
+        if *expectation != Expectation::NoViolation {
+            self.fault_ledger.mark_all_as_checked();
+        }
+        Ok(())
+    }
+
+    fn failure_category(
+        &self,
+        failed: &Expectation,
+        verdict: Verdict,
+    ) -> Option<ScoreCardFailureCategory> {
+        Some(match failed {
+            Expectation::NoViolation => {
+                ScoreCardFailureCategory::from_invariant(self.violations().first()?.invariant)
+            }
+            Expectation::NothingLeft { .. }
+            | Expectation::OnlyVolumesLeft { .. }
+            | Expectation::OwnUntouched => Manners,
+            Expectation::WritesReadable | Expectation::SameData if verdict == Verdict::Safety => {
+                Data
+            }
+            _ => GetsThere,
+        })
+    }
+
+    pub(super) fn record_skipped_line(&mut self, line: &impl ToString, reason: &str) {
+        self.events.add_note(format!("skipped `{}`: {reason}", line.to_string()));
+        self.fault_ledger.record_skipped_line(line.to_string());
+    }
+
+    async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
         use Expectation::*;
         match expectation {
             Members { count, within } => {
@@ -109,9 +161,7 @@ impl ScenarioRun<'_> {
     /// Fails if any invariant has been violated so far.
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
-        if !violations.is_empty()
-            && !self.check_history(&self.clone_history()).violations.is_empty()
-        {
+        if !violations.is_empty() && !self.clients.violations_in_running_history().is_empty() {
             // A read may have seen a write that is still in flight, and so is not in the request log yet. Wait for such
             // writes, then check again.
             self.user.sleep_for(REQUEST_TIMEOUT + OBSERVE_INTERVAL).await;
@@ -220,7 +270,7 @@ impl ScenarioRun<'_> {
             };
             return Err(expectation_timeout_failure(expectation, &missing));
         }
-        (self.emit)(RunEvent::Waiting { at, missing: unmet_reason });
+        self.events.emit(RunEvent::Waiting { at, missing: unmet_reason });
         self.advance_time(deadline - at).await
     }
 
@@ -306,7 +356,7 @@ impl ScenarioRun<'_> {
                 return rest.map_err(|what| did_not_hold(expectation, &what));
             }
             let missing = "checking that the cluster stays stable".to_owned();
-            (self.emit)(RunEvent::Waiting { at, missing });
+            self.events.emit(RunEvent::Waiting { at, missing });
             self.advance_time_with_observe_interval(end - at, STABILITY_CHECK_INTERVAL).await?;
         }
     }
@@ -336,7 +386,7 @@ impl ScenarioRun<'_> {
                 .await?;
             let mut too_much = left.others;
             if !volumes_stay {
-                let is_leaked = |volume: &String| !self.retained_volumes.may_remain(volume);
+                let is_leaked = |volume: &String| !self.checks.retained_volumes.may_remain(volume);
                 too_much.extend(left.volumes.into_iter().filter(is_leaked));
             } else if left.volumes.is_empty() {
                 let what = "the volumes were deleted together with the cluster";
@@ -358,7 +408,7 @@ impl ScenarioRun<'_> {
 
     fn check_no_write_stall(&self, expectation: &Expectation, max_stall: Span) -> StepResult {
         let now = self.user.elapsed();
-        let stall = self.clone_history().longest_stall(self.step_began, now);
+        let stall = self.clients.clone_history().longest_stall(self.clients.stats.step_began, now);
         if stall <= max_stall.duration() {
             return Ok(());
         }
@@ -373,11 +423,7 @@ impl ScenarioRun<'_> {
         kind: RequestKind,
         limit: Span,
     ) -> StepResult {
-        let (mut all, from) = match &self.step_latencies {
-            Some(of_step) => (of_step.clone(), self.step_began),
-            None => (self.latencies.clone(), Duration::ZERO),
-        };
-        all.add_requests(&self.clone_history(), from);
+        let all = self.clients.stats.latencies_with(&self.clients.clone_history());
         let (latencies, count) = (all.of(kind), all.of(kind).count());
         let what = match latencies.at(percentile) {
             Some(latency) if latency < limit.duration() => return Ok(()),
@@ -395,7 +441,8 @@ impl ScenarioRun<'_> {
     }
 
     fn check_failed_requests(&self, expectation: &Expectation, max_failures: u32) -> StepResult {
-        let failed = self.clone_history().count_failed_requests_since(self.step_began);
+        let failed =
+            self.clients.clone_history().count_failed_requests_since(self.clients.stats.step_began);
         if failed <= max_failures as usize {
             return Ok(());
         }
@@ -404,14 +451,14 @@ impl ScenarioRun<'_> {
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
         let deadline =
-            self.user.elapsed() + FIRST_ACKNOWLEDGED_WRITE_TIMEOUT + self.traffic_rate_period;
-        while self.clone_history().acknowledged_puts().next().is_none() {
+            self.user.elapsed() + FIRST_ACKNOWLEDGED_WRITE_TIMEOUT + self.clients.rate_period;
+        while self.clients.clone_history().acknowledged_puts().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
             self.wait_for_next_poll(expectation, deadline, missing.to_owned()).await?;
         }
-        let history = self.clone_history();
+        let history = self.clients.clone_history();
         let result = self.user.read_back_writes(&history).await?;
-        self.add_timeline_note(format!(
+        self.events.add_note(format!(
             "clients: {} read back, {} lost{}",
             format_count(result.found, "acknowledged write"),
             result.lost.len(),
@@ -425,46 +472,9 @@ impl ScenarioRun<'_> {
             },
         ));
         let lost = result.lost.first().map(ToString::to_string);
-        self.history_violations.extend(result.lost);
+        self.clients.checks.violations.extend(result.lost);
         fail_if_unsafe(expectation, lost)
     }
-}
-
-fn check_status_is_current(observed: &Observation) -> Result<(), String> {
-    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
-    let is_current = resource.observed_generation == Some(resource.generation);
-    is_current.then_some(()).ok_or("the status does not reflect the latest spec yet".to_owned())
-}
-
-fn check_condition(observed: &Observation, kind: &str, expected: bool) -> Result<(), String> {
-    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
-    match resource.condition_status(kind) {
-        Some(reported) if reported == expected => Ok(()),
-        Some(reported) => Err(format!("the status says {kind}={reported}")),
-        None => Err(format!("the status condition {kind} is missing or Unknown")),
-    }
-}
-
-fn check_status_mentions(observed: &Observation, text: &str) -> Result<(), String> {
-    let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
-    if resource.conditions.iter().any(|it| it.reason.contains(text) || it.message.contains(text)) {
-        return Ok(());
-    }
-    let conditions = resource.conditions.iter();
-    let reported: Vec<String> =
-        conditions.map(|it| format!("{} (\"{}\")", it.reason, it.message)).collect();
-    Err(format!("the status says only: {}", reported.join(", ")))
-}
-
-/// Returns the completion time of the last drill (restore test), if it passed.
-pub(super) fn last_passed_drill_time(observed: &Observation) -> Option<String> {
-    observed.resource.as_ref()?.drilled.clone()
-}
-
-/// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
-fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
-    let pods = observed.pods.iter();
-    pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
 pub(super) fn expectation_timeout_failure(expectation: &Expectation, missing: &str) -> RunFailure {

@@ -58,6 +58,10 @@ pub(super) fn can_slow_host_explain(violations: &[Violation], run_result: &StepR
     is_end_explained && violations.iter().all(is_missed_deadline)
 }
 
+pub(super) fn fail_if_undecided(reason: Option<String>) -> StepResult {
+    reason.map_or(Ok(()), |reason| Err(RunFailure::new(Verdict::Undecided, reason)))
+}
+
 #[cfg(test)]
 mod tests {
     use crate::checks::invariants::{Invariant, ready_count_is_accurate::ReadyCountIsAccurate};

@@ -11,7 +11,7 @@ use std::{
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault, node_zones},
-    targeting::{ClusterStateAtFault, FaultTarget, FaultTrigger, FaultVictim},
+    targeting::{FaultTarget, FaultTrigger, FaultVictim},
     world::{
         World,
         WorldOperationError::{self, CannotDo, Etcd, Kubernetes},
@@ -64,9 +64,7 @@ impl ScenarioRun<'_> {
         observe_interval: Duration,
     ) -> StepResult {
         let now = self.user.elapsed();
-        if let Some(traffic) = &self.traffic {
-            traffic.set_rate_multiplier(self.faults.traffic_multiplier());
-        }
+        self.clients.set_rate_multiplier(self.faults.traffic_multiplier());
         let due = self.faults.next_event_time().map_or(max_sleep, |at| at.saturating_sub(now));
         self.user.sleep_for(observe_interval.min(max_sleep).min(due)).await;
         self.process_due_faults().await
@@ -97,7 +95,7 @@ impl ScenarioRun<'_> {
     }
 
     fn add_fault_note(&mut self, message: String) {
-        self.add_timeline_entry(TimelineEntrySource::Fault, message);
+        self.events.add(TimelineEntrySource::Fault, message);
     }
 
     async fn heal_expired_faults(&mut self) -> StepResult {
@@ -166,11 +164,14 @@ impl ScenarioRun<'_> {
         if self.faults.extend_fault_if_active(&fault, victim.as_ref(), now) {
             return Ok(());
         }
-        self.record_expected_fault_damage(&fault);
+        if self.is_unscripted {
+            self.oracles.record_fault(&fault);
+        }
+        self.checks.record_fault(&fault, self.user.elapsed());
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
         match self.user.faults.start_fault(&cluster.name, fault, victim.as_ref()).await {
-            Err(CannotDo { what, .. }) if self.skips_unsupported => {
-                self.add_timeline_note(format!(
+            Err(CannotDo { what, .. }) if self.is_soak => {
+                self.events.add_note(format!(
                     "skipped a fault, because this test environment cannot {what}"
                 ));
                 return Ok(());
@@ -188,8 +189,10 @@ impl ScenarioRun<'_> {
             }
             done => done?,
         }
-        self.count_and_report_fault(&fault, victim.as_ref());
-        self.unchecked_faults.push(fault.to_string());
+        self.fault_ledger.record_injection(&fault, self.last.as_ref());
+        let about =
+            fault.duration().map_or(DiagramMarkerKind::Fault, |_| DiagramMarkerKind::FaultBegins);
+        self.events.mark(about, fault.to_string(), victim.as_ref().map(|it| it.pod.clone()));
         self.faults.record_start(fault, victim, now);
         Ok(())
     }
@@ -228,29 +231,10 @@ impl ScenarioRun<'_> {
         Ok(victims)
     }
 
-    /// Counts the injection for fuzzing coverage, and emits an event that marks it in the run's diagram.
-    fn count_and_report_fault(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
-        let circumstance = ClusterStateAtFault::from_observation(self.last.as_ref());
-        let met = format!("{} {}", fault.kind_name(), circumstance.label());
-        *self.situations.entry(met).or_default() += 1;
-        let about =
-            fault.duration().map_or(DiagramMarkerKind::Fault, |_| DiagramMarkerKind::FaultBegins);
-        let pod = victim.map(|victim| victim.pod.clone());
-        self.emit_diagram_marker(about, fault.to_string(), pod);
-    }
-
-    /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
-    fn record_expected_fault_damage(&mut self, fault: &Fault) {
-        self.has_damaged_store |=
-            fault.definition().damage == Some(chaos::targeting::FaultDamageKind::StoreObject);
-        if self.is_unscripted {
-            self.notify_oracles_of_fault(fault);
-        }
-        if fault.definition().destroys_data {
-            self.data_destroyed_at = Some(self.user.elapsed());
-        }
-        if let Some(damage) = fault.definition().damage {
-            self.monitor.disable_invariants_broken_by(damage);
+    /// Does nothing in a soak run, to limit memory use.
+    fn record_fault_without_target(&mut self, fault: &Fault) {
+        if !self.is_soak {
+            self.fault_ledger.record_fault_without_target(fault);
         }
     }
 
@@ -286,7 +270,7 @@ impl ScenarioRun<'_> {
                 self.add_fault_note(format!("fault ended: {fault}"));
                 self.faults.record_fault_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
-                self.emit_diagram_marker(DiagramMarkerKind::FaultEnds, fault.to_string(), pod);
+                self.events.mark(DiagramMarkerKind::FaultEnds, fault.to_string(), pod);
             }
         }
         Ok(())

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use chaos::history::History;
 
-use super::ScenarioRun;
-use crate::report::ClientImpact;
+use crate::{checks::oracles::state::UnscriptedOracleState, report::ClientImpact};
 
 #[derive(Default)]
 pub(super) struct OutageMeter {
@@ -27,24 +26,26 @@ impl OutageMeter {
     fn longest_until(&self, now: Duration) -> Duration {
         self.longest.max(now.saturating_sub(self.last_acknowledged.unwrap_or(now)))
     }
-}
 
-impl ScenarioRun<'_> {
-    /// Returns `None` unless the scenario is unscripted, and a write was acknowledged before `end`.
-    pub(super) fn client_impact(&self, end: Duration) -> Option<ClientImpact> {
-        self.outages.last_acknowledged.filter(|_| self.scenario.unscripted)?;
-        let (writes_lost, is_all_data_lost) = self.oracles.lost_writes()?;
-        let mut pods = self.last.iter().flat_map(|observed| &observed.pods);
+    /// Returns `None` unless a write was acknowledged before `end`.
+    pub(super) fn client_impact(
+        &self,
+        end: Duration,
+        oracles: &UnscriptedOracleState,
+        has_member_with_data: impl FnOnce() -> bool,
+    ) -> Option<ClientImpact> {
+        self.last_acknowledged?;
+        let (writes_lost, is_all_data_lost) = oracles.lost_writes()?;
         Some(ClientImpact {
-            longest_write_outage: self.outages.longest_until(end),
-            has_lost_quorum: self.outages.has_lost_quorum,
-            has_deleted_pod: self.outages.has_deleted_pod,
+            longest_write_outage: self.longest_until(end),
+            has_lost_quorum: self.has_lost_quorum,
+            has_deleted_pod: self.has_deleted_pod,
             writes_lost,
             is_all_data_lost,
-            is_serving_at_end: self.oracles.has_recent_acknowledged_write(end),
-            has_member_with_data: pods.any(|pod| self.user.pod_has_etcd_data(pod)),
-            dead_end: self.oracles.dead_end.map(|it| it.to_string()),
-            manual_steps: self.oracles.manual_steps.clone(),
+            is_serving_at_end: oracles.has_recent_acknowledged_write(end),
+            has_member_with_data: has_member_with_data(),
+            dead_end: oracles.dead_end.map(|it| it.to_string()),
+            manual_steps: oracles.manual_steps.clone(),
         })
     }
 }

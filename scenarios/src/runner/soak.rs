@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use super::{RunFailure, ScenarioRun, StepResult};
+use chaos::Observation;
+
+use super::{RunFailure, ScenarioRun, StepResult, failure::fail_if_undecided};
 use crate::{
     report::{
         Verdict,
@@ -23,6 +25,21 @@ const FAST_NETWORK_MODE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 /// The longest time that an idle soak run goes without checking and clearing the test clients' request log.
 const MAX_HISTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
+#[derive(Default)]
+pub(super) struct SoakStatistics {
+    /// Number of drills (restore tests) that passed.
+    pub(super) drills: u64,
+    /// Largest database file of any member since the last report, in bytes.
+    largest_database: i64,
+}
+
+impl SoakStatistics {
+    pub(super) fn record_observation(&mut self, observed: &Observation) {
+        let databases = observed.member_statuses().map(|member| member.database);
+        self.largest_database = databases.fold(self.largest_database, i64::max);
+    }
+}
+
 impl ScenarioRun<'_> {
     /// Runs the scenario's own steps, then randomly generated steps until the soak duration has elapsed.
     pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> StepResult {
@@ -39,7 +56,7 @@ impl ScenarioRun<'_> {
             let unscripted = soak.episodes.unscripted_episode(number, &cluster);
             let Some(step) = unscripted.or_else(|| episodes.next()) else { break };
             let episode = Episode { number, cluster, step: step.clone() };
-            (self.emit)(RunEvent::Episode(Box::new(episode)));
+            self.events.emit(RunEvent::Episode(Box::new(episode)));
             match step.is_unscripted() {
                 true => self.run_unscripted_episode(number as usize, &step).await?,
                 false => self.run_step(number as usize, &step).await?,
@@ -82,30 +99,30 @@ impl ScenarioRun<'_> {
     /// Checks the test clients' request log, then restarts the clients with an empty log. Also deletes the keys that
     /// they wrote, and reports the progress of the soak run.
     async fn check_and_reset_client_history(&mut self, completed_steps: u32) -> StepResult {
-        self.stop_traffic().await;
+        self.clients.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
         }
-        self.ended_histories.fail_if_any_check_undecided()?;
-        if let Err(why) = self.user.delete_test_client_keys(self.history_number).await {
-            self.add_timeline_note(format!(
+        fail_if_undecided(self.clients.checks.why_undecided())?;
+        if let Err(why) = self.user.delete_test_client_keys(self.clients.history_number).await {
+            self.events.add_note(format!(
                 "failed to delete the test clients' old keys during the soak run: {why}"
             ));
         }
         if let Err(why) = self.user.compact_etcd().await {
-            self.add_timeline_note(format!("failed to compact etcd: {why}"));
+            self.events.add_note(format!("failed to compact etcd: {why}"));
         }
-        self.start_traffic_with_empty_history();
+        self.clients.start_traffic_with_empty_history();
         let progress = SoakProgress {
             at: self.user.elapsed(),
             episodes: u64::from(completed_steps),
-            faults: self.situations.values().sum(),
-            drills: self.drills,
-            database: std::mem::take(&mut self.largest_database),
-            longest_stall_ms: std::mem::take(&mut self.longest_stall_ms),
-            clients: self.summary,
+            faults: self.fault_ledger.situations.values().sum(),
+            drills: self.soak.drills,
+            database: std::mem::take(&mut self.soak.largest_database),
+            longest_stall_ms: std::mem::take(&mut self.clients.stats.longest_stall_ms),
+            clients: self.clients.stats.summary,
         };
-        (self.emit)(RunEvent::Turned(progress));
+        self.events.emit(RunEvent::Turned(progress));
         Ok(())
     }
 }

@@ -9,8 +9,7 @@ use chaos::{
 };
 use simulator::kubernetes::object::Meta;
 
-use super::ScenarioRun;
-use crate::client::WarningEvent;
+use crate::client::{User, WarningEvent};
 
 /// Timeout for listing Kubernetes events for a failure report. It is needed because the API server may be down when a
 /// run fails.
@@ -18,6 +17,10 @@ const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const MAX_REPORTED_EVENTS: usize = 3;
 const MAX_REPORTED_CHANGES: usize = 6;
+
+/// The maximum number of lines, and of characters per line, of the operator's log to quote in a failure report.
+const LOG_EXCERPT_LINES: usize = 3;
+const LOG_EXCERPT_WIDTH: usize = 500;
 
 /// Returns a line for each member or pod that is not a healthy voter.
 fn describe_stuck_members(observed: &Observation) -> Vec<String> {
@@ -95,69 +98,91 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
     lines.collect()
 }
 
-impl ScenarioRun<'_> {
-    /// Returns the lines that explain a failure. If an invariant was violated,
-    /// returns the summary that was saved at the first violation.
-    pub(super) async fn status_summary(&self) -> Vec<String> {
-        if let Some(summary) = &self.status_at_violation {
-            return summary.clone();
-        }
-        let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
-        let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
-        let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
-        let stuck = self.last.iter().flat_map(describe_stuck_members);
-        let mut summary: Vec<String> = stuck.chain(conditions).collect();
-        summary.extend(self.last_container_exits().await);
-        summary.extend(self.latest_operator_changes());
-        let warnings = self.warning_events().await;
-        let is_new = |event: &&WarningEvent| !summary.iter().any(|it| it.contains(&event.message));
-        let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
-        let new = new.into_iter().rev().map(|WarningEvent { at, about, message }| {
-            format!("warning: {about}: {message} (last at {} s)", at.as_secs())
-        });
-        summary.extend(new);
-        summary.extend(self.operator_log_excerpt());
-        summary.extend(self.adapter_warnings());
-        summary
-    }
+/// Returns the lines that explain a failure.
+pub(super) async fn status_summary(user: &User, last: Option<&Observation>) -> Vec<String> {
+    let resource = last.and_then(|observed| observed.resource.as_ref());
+    let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
+    let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
+    let stuck = last.into_iter().flat_map(describe_stuck_members);
+    let mut summary: Vec<String> = stuck.chain(conditions).collect();
+    summary.extend(last_container_exits(user, last).await);
+    summary.extend(latest_operator_changes(user));
+    let warnings = warning_events(user).await;
+    let is_new = |event: &&WarningEvent| !summary.iter().any(|it| it.contains(&event.message));
+    let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
+    let new = new.into_iter().rev().map(|WarningEvent { at, about, message }| {
+        format!("warning: {about}: {message} (last at {} s)", at.as_secs())
+    });
+    summary.extend(new);
+    summary.extend(operator_log_excerpt(user));
+    summary.extend(adapter_warnings(user));
+    summary
+}
 
-    /// Returns how the container of each member pod that is not ready last exited, with the last line of its message.
-    async fn last_container_exits(&self) -> Vec<String> {
-        let Some(observed) = &self.last else { return Vec::new() };
-        let pods = tokio::select! {
-            biased;
-            pods = self.user.read_pods_json(observed) => pods.unwrap_or_default(),
-            () = self.user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
-        };
-        let exits = pods.iter().filter_map(|pod| {
-            let status =
-                pod.items("/status/containerStatuses").iter().find(|it| it["ready"] != true)?;
-            let exit =
-                status["state"].get("terminated").or(status["lastState"].get("terminated"))?;
-            let message = exit.text("/message").lines().next_back().unwrap_or(exit.text("/reason"));
-            Some(format!(
-                "member: {} last exited with code {}: {message:.300}",
-                pod.name(),
-                exit["exitCode"]
-            ))
-        });
-        exits.collect()
-    }
+/// Returns how the container of each member pod that is not ready last exited, with the last line of its message.
+async fn last_container_exits(user: &User, last: Option<&Observation>) -> Vec<String> {
+    let Some(observed) = last else { return Vec::new() };
+    let pods = tokio::select! {
+        biased;
+        pods = user.read_pods_json(observed) => pods.unwrap_or_default(),
+        () = user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
+    };
+    let exits = pods.iter().filter_map(|pod| {
+        let status =
+            pod.items("/status/containerStatuses").iter().find(|it| it["ready"] != true)?;
+        let exit = status["state"].get("terminated").or(status["lastState"].get("terminated"))?;
+        let message = exit.text("/message").lines().next_back().unwrap_or(exit.text("/reason"));
+        Some(format!(
+            "member: {} last exited with code {}: {message:.300}",
+            pod.name(),
+            exit["exitCode"]
+        ))
+    });
+    exits.collect()
+}
 
-    fn latest_operator_changes(&self) -> impl Iterator<Item = String> {
-        let changes = self.user.world.latest_operator_changes();
-        let skipped = changes.len().saturating_sub(MAX_REPORTED_CHANGES);
-        let latest = changes.into_iter().skip(skipped);
-        latest.map(|(at, what)| format!("operator, at {:.2} s: {what}", at.as_secs_f64()))
-    }
+fn latest_operator_changes(user: &User) -> impl Iterator<Item = String> {
+    let changes = user.world.latest_operator_changes();
+    let skipped = changes.len().saturating_sub(MAX_REPORTED_CHANGES);
+    let latest = changes.into_iter().skip(skipped);
+    latest.map(|(at, what)| format!("operator, at {:.2} s: {what}", at.as_secs_f64()))
+}
 
-    pub(super) async fn warning_events(&self) -> Vec<WarningEvent> {
-        tokio::select! {
-            biased;
-            warnings = self.user.list_distinct_warning_events() => warnings.unwrap_or_default(),
-            () = self.user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
-        }
+pub(super) async fn warning_events(user: &User) -> Vec<WarningEvent> {
+    tokio::select! {
+        biased;
+        warnings = user.list_distinct_warning_events() => warnings.unwrap_or_default(),
+        () = user.sleep_for(LIST_EVENTS_TIMEOUT) => Vec::new(),
     }
+}
+
+/// Returns a few lines of the operator's log, without stack frames: the start of a panic, or else the last lines.
+fn operator_log_excerpt(user: &User) -> Vec<String> {
+    let is_frame =
+        |line: &str| line.starts_with(char::is_whitespace) || !line.contains([' ', '{', '\t']);
+    let mut lines = user.world.program().map(|it| it.last_lines()).unwrap_or_default();
+    lines.retain(|line| !is_frame(line));
+    let panic = lines.iter().position(|line| line.starts_with("panic: "));
+    let first = panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_LINES));
+    let excerpt = lines.iter().skip(first).take(LOG_EXCERPT_LINES);
+    excerpt.map(|line| format!("operator: {line:.LOG_EXCERPT_WIDTH$}")).collect()
+}
+
+/// Returns a warning for each expression in the adapter file that never returned a value. These expressions read a
+/// third-party operator's state. If one is broken, the test wrongly concludes that the operator did nothing.
+fn adapter_warnings(user: &User) -> Vec<String> {
+    let all = user.world.adapter().into_iter().flat_map(|it| it.expressions());
+    let required = all.filter(|(key, _)| *key != "read.memory");
+    let readings = required.map(|(key, it)| (key, it.evaluation_summary()));
+    let warnings = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
+        // 0 or `false` can be a valid reading, except for the `pods` selector.
+        let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
+        Some(format!(
+            "the expression `{key}` in the adapter file never returned a usable value (last \
+                 result: {last}). Test the file with `scenarios adapter`"
+        ))
+    });
+    warnings.collect()
 }
 
 #[cfg(test)]

@@ -1,12 +1,21 @@
 //! Checks (*oracles*) for unscripted scenarios. They hold for any sequence of actions, so a new feature needs no code
 //! here.
 //!
-//! These modules are pure: the runner observes the cluster and passes in what it saw.
+//! [`state`] receives each observation, and [`evidence`] is the input of the final checks.
 //!
 //! | module | decides |
 //! |---|---|
 //! | [`durability`] | whether the user asked for a loss of acknowledged writes, and whether it was avoidable |
 //! | [`spec`] | whether the operator rejects a valid spec, or upgrades outside the maintenance window |
+//! | [`floors`] | which writes must survive a restore or recovery |
+//! | [`final_checks`] | whether the cluster recovers, converges, and applies an edit |
+//! | [`dead_ends`] | whether the operator is exempt from the final checks; [`dead_end_kind`] names the exemptions |
 
+pub(crate) mod dead_end_kind;
+pub(crate) mod dead_ends;
 pub(crate) mod durability;
+pub(crate) mod evidence;
+pub(crate) mod final_checks;
+mod floors;
 pub(crate) mod spec;
+pub(crate) mod state;

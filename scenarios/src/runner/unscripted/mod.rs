@@ -4,21 +4,18 @@
 //!
 //! Test clients keep running through quorum loss. They stop during operations that may lose writes, such as a restore,
 //! and then restart with an empty request log. One extra client never stops, so that lost writes are still detected
-//! (see `oracles::ledger`).
+//! (see `client::write_ledger`).
 
-mod checks;
-mod dead_end;
+mod expect;
 mod requests;
-mod state;
 
-use chaos::{
-    Observation, Violation, faults::Fault, targeting::FaultDamageKind, world::WorldOperationError,
-};
+use chaos::{Observation, Violation, world::WorldOperationError};
 
-pub(super) use self::state::UnscriptedOracleState;
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
-    checks::oracles::durability::DataRecoveryRequestKind::Restore,
+    checks::oracles::{
+        durability::DataRecoveryRequestKind::Restore, evidence::has_completed_backup,
+    },
     client::{
         Cluster, User,
         recommended_commands::{
@@ -74,11 +71,13 @@ impl ScenarioRun<'_> {
         }
         match action.row.data {
             Deleted => {
-                self.stop_traffic().await;
-                self.cluster_deleted_at = Some(self.user.elapsed());
+                self.clients.stop_traffic().await;
+                self.checks.disruptions.cluster_deleted_at = Some(self.user.elapsed());
             }
             RestoredInPlace => self.track_recovery_request(Restore, action.to_string(), None).await,
-            MembersChange => self.record_time_and_size_before_resize(),
+            MembersChange => {
+                self.checks.disruptions.record_resize(self.last.as_ref(), self.user.elapsed())
+            }
             _ if action.matches_definition(&DELETE_PVCS)
                 || action.matches_definition(&DELETE_EXTERNAL_MEMBERS) =>
             {
@@ -93,7 +92,7 @@ impl ScenarioRun<'_> {
         if matches!(action.row.data, Created | Recreated | RestoredIntoNewCluster) {
             self.oracles.is_creation_rejected =
                 !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
-            let is_recreated = self.cluster_deleted_at.is_some();
+            let is_recreated = self.checks.disruptions.cluster_deleted_at.is_some();
             self.oracles
                 .manual_steps
                 .extend(is_recreated.then(|| "recreate the cluster".to_owned()));
@@ -133,15 +132,12 @@ impl ScenarioRun<'_> {
         let has_fault = !self.faults.has_no_active_faults();
         let violations = self.oracles.check_observation(observed, has_fault, self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
-        self.allowed_cluster_id_changes += u32::from(self.oracles.requests.has_pending_restore());
+        self.checks.disruptions.allowed_cluster_id_changes +=
+            u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.has_recent_acknowledged_write(observed.at);
         let is_there = observed.resource.is_some() || !observed.external_pods.is_empty();
-        let can_resume =
-            self.traffic.is_none() && !self.oracles.requests.may_still_discard_writes();
-        if is_serving && is_there && can_resume {
-            // After a quorum recovery, etcd reuses the revisions of lost writes.
-            self.highest_revision = 0;
-            self.start_traffic_with_empty_history();
+        if is_serving && is_there && !self.oracles.requests.may_still_discard_writes() {
+            self.clients.resume();
         }
         Ok(violations)
     }
@@ -156,7 +152,7 @@ impl ScenarioRun<'_> {
         match &due {
             Annotate { key, value } => {
                 if value.contains(placeholder::BACKUP_NAME_PLACEHOLDER)
-                    && !self.has_completed_backup()
+                    && !self.last.as_ref().is_some_and(has_completed_backup)
                 {
                     return Ok(());
                 }
@@ -193,35 +189,16 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    fn has_completed_backup(&self) -> bool {
-        self.last.iter().flat_map(|observed| &observed.backups).any(|it| it.content.is_some())
-    }
-
     fn log_recommended_command(&mut self, command: String) -> String {
         self.oracles.manual_steps.push(command.clone());
         let what = format!("follows the advice in the status: {command}");
-        self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
-        self.emit_diagram_marker(DiagramMarkerKind::User, what, None);
+        self.events.add(TimelineEntrySource::User, format!("user: {what}"));
+        self.events.mark(DiagramMarkerKind::User, what, None);
         command
     }
 
     fn record_data_destroyed(&mut self) {
-        self.data_destroyed_at = Some(self.user.elapsed());
+        self.checks.disruptions.data_destroyed_at = Some(self.user.elapsed());
         self.oracles.record_etcd_data_destroyed();
-    }
-
-    pub(super) fn notify_oracles_of_fault(&mut self, fault: &Fault) {
-        let definition = fault.definition();
-        if definition.destroys_data {
-            self.oracles.record_etcd_data_destroyed();
-        }
-        match definition.damage {
-            Some(FaultDamageKind::StoreObject) => {
-                self.oracles.has_lost_backup |= fault.duration().is_none();
-                self.oracles.requests.allow_any_write_loss();
-            }
-            Some(FaultDamageKind::Schema) => self.oracles.spec.record_old_crd_installed(),
-            _ => {}
-        }
     }
 }

@@ -2,21 +2,23 @@
 
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
-use chaos::{Observation, Violation, observation::ObservedCluster};
+use chaos::{
+    Observation, Violation, faults::Fault, observation::ObservedCluster, targeting::FaultDamageKind,
+};
 use jiff::Timestamp;
 use operator::{api::PAUSED_ANNOTATION, cluster::identity::RESTORE_ANNOTATION};
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use super::dead_end::DeadEndKind;
+use super::{
+    dead_end_kind::DeadEndKind,
+    durability::{PendingRecoveryRequests, RecoveryOutcomeEvidence},
+    spec::SpecComplianceOracle,
+};
 use crate::{
     checks::{
         facts::restorable_times,
         lineage::{DataHistoryId, read_cluster_data_lineage},
-        oracles::{
-            durability::{PendingRecoveryRequests, RecoveryOutcomeEvidence},
-            spec::SpecComplianceOracle,
-        },
     },
     client::{LOST_WRITE_CHECK_INTERVAL, write_ledger::ClientWriteLedger},
 };
@@ -29,15 +31,15 @@ const AVAILABILITY_LOOKBACK_PERIOD: Duration = Duration::from_secs(3);
 const BLOCKED_RESTORE_EXPIRY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
-pub(in crate::runner) struct UnscriptedOracleState {
+pub(crate) struct UnscriptedOracleState {
     /// A log of writes from a dedicated client, used to detect lost writes. `None` until the user creates a cluster.
-    pub(super) ledger: Option<Arc<Mutex<ClientWriteLedger>>>,
-    pub(super) requests: PendingRecoveryRequests,
-    pub(super) spec: SpecComplianceOracle,
+    pub(crate) ledger: Option<Arc<Mutex<ClientWriteLedger>>>,
+    pub(crate) requests: PendingRecoveryRequests,
+    pub(crate) spec: SpecComplianceOracle,
     /// The EtcdCluster at the last observation; `null` while there is none.
-    pub(super) object: Arc<Value>,
+    pub(crate) object: Arc<Value>,
     /// Identifies the cluster's current data: its UID, etcd cluster ID and quorum recovery count, from the last status.
-    pub(super) lineage: DataHistoryId,
+    pub(crate) lineage: DataHistoryId,
     /// Whether a fault or the user has destroyed some data, and the cluster has not yet fully recovered from that.
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
@@ -54,25 +56,25 @@ pub(in crate::runner) struct UnscriptedOracleState {
     /// taken with this version.
     pub(super) newest_release: Option<(u16, u16)>,
     /// Set if the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
-    pub(in crate::runner) dead_end: Option<DeadEndKind>,
+    pub(crate) dead_end: Option<DeadEndKind>,
     /// The times to which the status promised a restore at the last observation without a fault.
     pub(super) restorable_times: Option<RangeInclusive<Timestamp>>,
     /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
     /// fields from the spec. If so, the runner skips expectations while the cluster does not exist.
-    pub(super) is_creation_rejected: bool,
+    pub(crate) is_creation_rejected: bool,
     /// What the user has done to recover the cluster: advised commands, and recreating it.
-    pub(in crate::runner) manual_steps: Vec<String>,
+    pub(crate) manual_steps: Vec<String>,
 }
 
 impl UnscriptedOracleState {
     /// See [`ClientWriteLedger::lost_period`].
-    pub(in crate::runner) fn lost_writes(&self) -> Option<(Duration, bool)> {
+    pub(crate) fn lost_writes(&self) -> Option<(Duration, bool)> {
         let is_all_lost = self.dead_end == Some(DeadEndKind::DataLost);
         Some(self.ledger.as_ref()?.lock().lost_period(is_all_lost, LOST_WRITE_CHECK_INTERVAL))
     }
 
     /// Returns when the most recent acknowledged write in the [`ClientWriteLedger`] was sent, as time since the run started.
-    pub(super) fn last_acked_write_sent_at(&self) -> Option<Duration> {
+    pub(crate) fn last_acked_write_sent_at(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
 
@@ -84,13 +86,28 @@ impl UnscriptedOracleState {
         Some(self.ledger.as_ref()?.lock().last_write_acked_by_cluster(&cluster.cluster_id)?.sent)
     }
 
-    pub(super) fn record_etcd_data_destroyed(&mut self) {
+    pub(crate) fn record_etcd_data_destroyed(&mut self) {
         self.is_damaged = true;
         self.requests.allow_any_write_loss();
     }
 
+    pub(crate) fn record_fault(&mut self, fault: &Fault) {
+        let definition = fault.definition();
+        if definition.destroys_data {
+            self.record_etcd_data_destroyed();
+        }
+        match definition.damage {
+            Some(FaultDamageKind::StoreObject) => {
+                self.has_lost_backup |= fault.duration().is_none();
+                self.requests.allow_any_write_loss();
+            }
+            Some(FaultDamageKind::Schema) => self.spec.record_old_crd_installed(),
+            _ => {}
+        }
+    }
+
     /// Whether the cluster has acknowledged a write within [`AVAILABILITY_LOOKBACK_PERIOD`].
-    pub(in crate::runner) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
+    pub(crate) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
         self.last_acked_write_sent_at().is_some_and(|at| at + AVAILABILITY_LOOKBACK_PERIOD > now)
     }
 
@@ -115,7 +132,7 @@ impl UnscriptedOracleState {
     }
 
     /// Checks one observation of the cluster for lost writes and mishandled requests. `now` is the observation's time.
-    pub(super) fn check_observation(
+    pub(crate) fn check_observation(
         &mut self,
         observed: &Observation,
         has_fault: bool,
@@ -174,4 +191,8 @@ pub(super) fn parse_major_minor(version: &str) -> Option<(u16, u16)> {
 pub(super) fn degraded_reason(resource: &ObservedCluster) -> Option<&str> {
     let mut conditions = resource.conditions.iter();
     Some(&conditions.find(|it| it.kind == "Degraded" && it.holds == Some(true))?.reason)
+}
+
+pub(super) fn progressing_reason(resource: &ObservedCluster) -> Option<&str> {
+    resource.conditions.iter().find(|it| it.kind == "Progressing").map(|it| it.reason.as_str())
 }

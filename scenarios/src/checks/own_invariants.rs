@@ -8,16 +8,15 @@ use std::{
     time::Duration,
 };
 
-use chaos::{Observation, Violation, adapter::Expression, faults::node_zones};
+use chaos::{Observation, Violation, adapter::Expression};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{RunFailure, ScenarioRun, StepResult};
-use crate::{report::Verdict, scenario::ScenarioInvariant};
+use crate::scenario::ScenarioInvariant;
 
 const MAX_UNDECIDED_TIME: Duration = Duration::from_secs(20);
 
-pub(super) struct OwnInvariants {
+pub(crate) struct OwnInvariants {
     checks: Vec<Check>,
     /// The UID of the EtcdCluster that was last seen healthy.
     healthy_cluster: Option<String>,
@@ -34,7 +33,7 @@ struct Check {
 }
 
 impl OwnInvariants {
-    pub(super) fn new(invariants: &[ScenarioInvariant]) -> Self {
+    pub(crate) fn new(invariants: &[ScenarioInvariant]) -> Self {
         let check = |invariant: &ScenarioInvariant| Check {
             invariant: invariant.clone(),
             expression: invariant.expression.clone().try_into(),
@@ -46,15 +45,49 @@ impl OwnInvariants {
         Self { checks: invariants.iter().map(check).collect(), healthy_cluster: None }
     }
 
-    pub(super) fn fail_if_undecided(&self) -> StepResult {
-        let Some(check) = self.checks.iter().find(|it| it.error.is_some() || !it.was_decided)
-        else {
-            return Ok(());
+    /// Whether the invariants apply to `observed`. If so, the caller passes it to [`Self::check`].
+    pub(crate) fn begin_check(&mut self, observed: &Observation) -> bool {
+        let resource = observed.resource.as_ref().filter(|it| !it.deleting);
+        let Some(resource) = resource.filter(|_| !self.checks.is_empty()) else { return false };
+        if is_healthy(observed) {
+            self.healthy_cluster = Some(resource.uid.clone());
+        }
+        self.healthy_cluster.as_ref() == Some(&resource.uid)
+    }
+
+    pub(crate) fn needs_zones(&self) -> bool {
+        self.checks.iter().any(|it| it.invariant.expression.contains("zone"))
+    }
+
+    /// Returns the new violations. `zones` has the zone of each node, if [`Self::needs_zones`].
+    pub(crate) fn check(
+        &mut self,
+        observed: &Observation,
+        cluster: Value,
+        pods: Value,
+        zones: &BTreeMap<String, String>,
+    ) -> Vec<Violation> {
+        let (values, is_healthy) =
+            ([cluster, pods, members(observed, zones)], is_healthy(observed));
+        let violated = self.checks.iter_mut().filter_map(|it| {
+            it.evaluate(&values, is_healthy, observed.at).then_some(&it.invariant)
+        });
+        let violation = |it: &ScenarioInvariant| Violation {
+            invariant: intern(&it.title),
+            at: observed.at,
+            evidence: format!(
+                "the invariant \"{}\" is false: {}. The members: {}",
+                it.title, it.expression, values[2]
+            ),
         };
+        violated.map(violation).collect()
+    }
+
+    pub(crate) fn why_undecided(&self) -> Option<String> {
+        let check = self.checks.iter().find(|it| it.error.is_some() || !it.was_decided)?;
         let why = check.error.as_deref().unwrap_or("the cluster never became healthy");
         let title = &check.invariant.title;
-        let reason = format!("the invariant \"{title}\" could not be evaluated: {why}");
-        Err(RunFailure::new(Verdict::Undecided, reason))
+        Some(format!("the invariant \"{title}\" could not be evaluated: {why}"))
     }
 }
 
@@ -76,48 +109,11 @@ impl Check {
     }
 }
 
-impl ScenarioRun<'_> {
-    pub(super) async fn check_own_invariants(
-        &mut self,
-        observed: &Observation,
-    ) -> Result<Vec<Violation>, RunFailure> {
-        let own = &mut self.own_invariants;
-        let resource = observed.resource.as_ref().filter(|it| !it.deleting);
-        let Some(resource) = resource.filter(|_| !own.checks.is_empty()) else {
-            return Ok(Vec::new());
-        };
-        let is_healthy = resource.wanted > 0 && observed.check_converged(resource.wanted).is_ok();
-        if is_healthy {
-            own.healthy_cluster = Some(resource.uid.clone());
-        } else if own.healthy_cluster.as_ref() != Some(&resource.uid) {
-            return Ok(Vec::new());
-        }
-        let needs_zones = own.checks.iter().any(|it| it.invariant.expression.contains("zone"));
-        let values = self.with_api_retries(async |user, cluster| {
-            let object = user.read_cluster_json(&cluster.name).await?.unwrap_or_default();
-            let zones =
-                if needs_zones { node_zones(user.world.kube()).await? } else { BTreeMap::new() };
-            Ok([
-                json!(*object),
-                user.read_pods_json(observed).await?.into(),
-                members(observed, &zones),
-            ])
-        });
-        let values = values.await?;
-        let checks = self.own_invariants.checks.iter_mut();
-        let violated = checks.filter_map(|it| {
-            it.evaluate(&values, is_healthy, observed.at).then_some(&it.invariant)
-        });
-        let violation = |it: &ScenarioInvariant| Violation {
-            invariant: intern(&it.title),
-            at: observed.at,
-            evidence: format!(
-                "the invariant \"{}\" is false: {}. The members: {}",
-                it.title, it.expression, values[2]
-            ),
-        };
-        Ok(violated.map(violation).collect())
-    }
+fn is_healthy(observed: &Observation) -> bool {
+    observed
+        .resource
+        .as_ref()
+        .is_some_and(|it| it.wanted > 0 && observed.check_converged(it.wanted).is_ok())
 }
 
 /// Returns the variable `members`: one entry for each member in the latest member list.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use chaos::Observation;
 
 #[derive(Default)]
-pub(super) struct RetainedVolumes {
+pub(crate) struct RetainedVolumes {
     /// Whether the scenario has given the operator a reason to retain a volume. Without one, a retained volume is a leak.
     was_data_at_risk: bool,
     /// Every name seen in `status.keptVolumes`, because the status is deleted with the cluster.
@@ -16,7 +16,7 @@ pub(super) struct RetainedVolumes {
 }
 
 impl RetainedVolumes {
-    pub(super) fn record_pvc_deletion_by_user(&mut self) {
+    pub(crate) fn record_pvc_deletion_by_user(&mut self) {
         self.was_data_at_risk = true;
     }
 
@@ -26,7 +26,7 @@ impl RetainedVolumes {
     }
 
     /// Whether `object`, given as `KIND/NAME`, may remain after the cluster is deleted.
-    pub(super) fn may_remain(&self, object: &str) -> bool {
+    pub(crate) fn may_remain(&self, object: &str) -> bool {
         let volume = object.strip_prefix("PersistentVolume/");
         self.was_data_at_risk && volume.is_some_and(|name| self.reported.contains(name))
     }

@@ -2,8 +2,11 @@
 
 use std::fmt;
 
+/// A state in which an expectation is impossible to meet and the operator is not to blame, with an explanation.
+pub(crate) struct DeadEnd(pub(crate) DeadEndKind, pub(crate) String);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::runner) enum DeadEndKind {
+pub(crate) enum DeadEndKind {
     DataLost,
     ManualRecovery,
     InconclusiveCorruption,

@@ -1,0 +1,31 @@
+//! What the final checks of an unscripted scenario know about the cluster.
+
+use chaos::{
+    Observation,
+    observation::{ObservedCluster, ObservedPod},
+};
+
+use super::state::UnscriptedOracleState;
+
+type ReadPod<'a, T> = Box<dyn Fn(&ObservedPod) -> T + 'a>;
+
+pub(crate) struct ClusterEvidence<'a> {
+    pub(crate) oracles: &'a UnscriptedOracleState,
+    pub(crate) observed: &'a Observation,
+    pub(crate) resource: &'a ObservedCluster,
+    /// Whether a service mesh denies the operator the members' metrics.
+    pub(crate) has_mesh: bool,
+    pub(crate) has_etcd_user: bool,
+    pub(crate) member_ids_with_data: ReadPod<'a, Vec<u64>>,
+    pub(crate) has_bit_flip: ReadPod<'a, bool>,
+}
+
+impl ClusterEvidence<'_> {
+    pub(super) fn has_etcd_data(&self, pod: &ObservedPod) -> bool {
+        !(self.member_ids_with_data)(pod).is_empty()
+    }
+}
+
+pub(crate) fn has_completed_backup(observed: &Observation) -> bool {
+    observed.backups.iter().any(|it| it.content.is_some())
+}

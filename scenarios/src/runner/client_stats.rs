@@ -1,0 +1,48 @@
+//! Adds up the test clients' finished histories: request counts, latencies and outages.
+
+use std::time::Duration;
+
+use chaos::history::{History, HistorySummary, latency::ClientLatencies};
+
+use super::impact::OutageMeter;
+
+#[derive(Default)]
+pub(super) struct ClientStatistics {
+    pub(super) summary: HistorySummary,
+    pub(super) latencies: ClientLatencies,
+    /// The part of `latencies` that belongs to the current step. `None` after `finally`.
+    step_latencies: Option<ClientLatencies>,
+    pub(super) step_began: Duration,
+    pub(super) outages: OutageMeter,
+    /// Longest gap between acknowledged writes since the last soak report.
+    pub(super) longest_stall_ms: u64,
+}
+
+impl ClientStatistics {
+    pub(super) fn begin_step(&mut self, now: Duration) {
+        (self.step_began, self.step_latencies) = (now, Some(ClientLatencies::default()));
+    }
+
+    pub(super) fn end_steps(&mut self) {
+        self.step_latencies = None;
+    }
+
+    pub(super) fn add_history(&mut self, history: &History, now: Duration) {
+        self.latencies.add_requests(history, Duration::ZERO);
+        self.step_latencies.iter_mut().for_each(|it| it.add_requests(history, self.step_began));
+        self.outages.add_history(history);
+        let summary = history.summary(now);
+        self.longest_stall_ms = self.longest_stall_ms.max(summary.longest_stall_ms);
+        self.summary = self.summary.merge(summary);
+    }
+
+    /// Returns the latencies of the current step, or of the whole run after the last step, including those in `running`.
+    pub(super) fn latencies_with(&self, running: &History) -> ClientLatencies {
+        let (mut all, from) = match &self.step_latencies {
+            Some(of_step) => (of_step.clone(), self.step_began),
+            None => (self.latencies.clone(), Duration::ZERO),
+        };
+        all.add_requests(running, from);
+        all
+    }
+}

@@ -1,0 +1,214 @@
+//! Polls the final expectations of an unscripted (randomly generated) scenario; see [`Oracle`].
+
+use std::{collections::BTreeSet, time::Duration};
+
+use chaos::json_path;
+use serde_json::{Value, json};
+
+use super::{RunFailure, ScenarioRun, StepResult};
+use crate::{
+    checks::oracles::{
+        dead_end_kind::DeadEnd,
+        dead_ends::dead_end_if_nodes_are_too_small,
+        evidence::ClusterEvidence,
+        final_checks::{
+            ExpectationProgress::{self, Done, Unmeetable, Waiting},
+            check_same_objects, diagnose_ignored_patch,
+        },
+        spec,
+    },
+    client::{object_fields::FlattenedObjectFields, second_cluster_name},
+    inputs::{INPUT_TABLE, YamlFlowMapping},
+    report::{TimelineEntrySource, Verdict},
+    runner::expect::expectation_timeout_failure,
+    scenario::{Expectation, Oracle},
+};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long an expectation must seem impossible to meet before it is skipped. After quorum loss, the operator waits one
+/// minute before it recommends a recovery, so this period must be longer.
+const UNMEETABLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
+
+impl ScenarioRun<'_> {
+    pub(in crate::runner) async fn check_oracle_expectation(
+        &mut self,
+        expectation: &Expectation,
+        oracle: &Oracle,
+    ) -> StepResult {
+        match oracle {
+            _ if self.oracles.dead_end.is_some() => {
+                let why = "an earlier check was skipped, so this one cannot run either. For the \
+                     cause, see the earlier `skipped` lines";
+                self.record_skipped_line(expectation, why);
+                Ok(())
+            }
+            _ if self.oracles.is_creation_rejected && self.evidence().is_err() => {
+                let why = "the API server rejected the creation of the cluster";
+                self.record_skipped_line(expectation, why);
+                Ok(())
+            }
+            Oracle::Recovers => self.check_cluster_recovers(expectation).await,
+            Oracle::Converges => {
+                self.poll_until_done(expectation, async |run| Ok(run.evidence()?.check_converged()))
+                    .await
+            }
+            Oracle::BackupSucceeds => self.check_backup_succeeds(expectation).await,
+            Oracle::EditHasEffect(patch) => self.check_patch_has_effect(expectation, patch).await,
+            Oracle::SameAsNew => self.check_objects_match_fresh_cluster(expectation).await,
+        }
+    }
+
+    async fn poll_until_done(
+        &mut self,
+        expectation: &Expectation,
+        progress: impl AsyncFn(&mut Self) -> Result<ExpectationProgress, RunFailure>,
+    ) -> StepResult {
+        let deadline = self.user.elapsed() + expectation.max_check_duration();
+        let mut dead_end_since = None;
+        loop {
+            self.observe_and_check_invariants().await?;
+            let now = self.user.elapsed();
+            match progress(self).await? {
+                Done => return Ok(()),
+                Unmeetable(DeadEnd(kind, why)) => {
+                    let since = *dead_end_since.get_or_insert(now);
+                    if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
+                        let why = format!("{why}. The check counts as untested, not as failed");
+                        self.record_skipped_line(expectation, &why);
+                        self.oracles.dead_end = Some(kind);
+                        return Ok(());
+                    }
+                }
+                Waiting(missing) if now >= deadline => {
+                    return Err(expectation_timeout_failure(expectation, &missing));
+                }
+                Waiting(_) => dead_end_since = None,
+            }
+            self.advance_time_with_observe_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
+        }
+    }
+
+    fn evidence(&self) -> Result<ClusterEvidence<'_>, RunFailure> {
+        let seen =
+            self.last.as_ref().and_then(|observed| Some((observed, observed.resource.as_ref()?)));
+        let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
+        let (observed, resource) = seen.ok_or(RunFailure::new(Verdict::Crash, reason))?;
+        Ok(ClusterEvidence {
+            oracles: &self.oracles,
+            observed,
+            resource,
+            has_mesh: self.scenario.surroundings.environment.denies_metrics,
+            has_etcd_user: *self.user.has_created_etcd_user.lock(),
+            member_ids_with_data: Box::new(|pod| self.user.member_ids_with_data(pod)),
+            has_bit_flip: Box::new(|pod| self.user.pod_has_bit_flip(pod)),
+        })
+    }
+
+    async fn check_cluster_recovers(&mut self, expectation: &Expectation) -> StepResult {
+        let began = self.user.elapsed();
+        self.poll_until_done(expectation, async |run| {
+            let evidence = run.evidence()?;
+            if let Some(progress) = evidence.find_unrecovered_members() {
+                return Ok(progress);
+            }
+            let is_served = run.oracles.last_acked_write_sent_at() > Some(began)
+                && run.user.can_new_client_read().await;
+            Ok(evidence.check_available(is_served))
+        })
+        .await
+    }
+
+    async fn check_backup_succeeds(&mut self, expectation: &Expectation) -> StepResult {
+        if !INPUT_TABLE.has_simulated_backup_store(&self.oracles.object["spec"]) {
+            let why = "spec.backup.store is not set, or names a store that does not exist in the \
+                 simulator";
+            self.record_skipped_line(expectation, why);
+            return Ok(());
+        }
+        let name = format!("check-{}", self.user.elapsed().as_millis());
+        let backup = YamlFlowMapping::from(json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
+            "spec": {"clusterRef": {"name": self.scenario.cluster.name}},
+        }));
+        self.with_api_retries(async |user, cluster| {
+            user.apply_manifest(&cluster.name, &backup).await
+        })
+        .await?;
+        self.poll_until_done(expectation, async |run| {
+            Ok(run.evidence()?.check_backup_completed(&name))
+        })
+        .await
+    }
+
+    async fn read_owned_objects(
+        &mut self,
+        cluster: &Value,
+    ) -> Result<FlattenedObjectFields, RunFailure> {
+        self.with_api_retries(async |user, _| user.read_fields_of_owned_objects(cluster).await)
+            .await
+    }
+
+    /// Reads the sizes of the PVCs of `cluster`, and the Kubernetes objects that `cluster` owns. The effect of any spec
+    /// edit is visible in one of the two.
+    async fn read_pvc_sizes_and_owned_objects(
+        &mut self,
+        cluster: &Value,
+    ) -> Result<(BTreeSet<String>, FlattenedObjectFields), RunFailure> {
+        let sizes =
+            self.with_api_retries(async |user, it| user.read_pvc_sizes(&it.name).await).await?;
+        Ok((sizes, self.read_owned_objects(cluster).await?))
+    }
+
+    async fn check_patch_has_effect(
+        &mut self,
+        expectation: &Expectation,
+        patch: &YamlFlowMapping,
+    ) -> StepResult {
+        let cluster = self.oracles.object.clone();
+        let before = self.read_pvc_sizes_and_owned_objects(&cluster).await?;
+        let what = format!("user: patch the spec with {patch}");
+        self.events.add(TimelineEntrySource::User, what);
+        self.checks.disruptions.record_resize(self.last.as_ref(), self.user.elapsed());
+        self.with_api_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
+            .await?;
+        self.poll_until_done(expectation, async |run| {
+            let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
+            if is_rejected || run.read_pvc_sizes_and_owned_objects(&cluster).await? != before {
+                return Ok(Done);
+            }
+            Ok(diagnose_ignored_patch(&run.oracles.object, patch.value()))
+        })
+        .await
+    }
+
+    async fn check_objects_match_fresh_cluster(&mut self, expectation: &Expectation) -> StepResult {
+        let (edited, name) =
+            (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
+        let mut spec = edited["spec"].clone();
+        json_path::remove(&mut spec, "bootstrap");
+        let manifest = YamlFlowMapping::from(json!({
+            "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
+        }));
+        self.with_api_retries(async |user, _| user.apply_manifest(&name, &manifest).await).await?;
+        self.poll_until_done(expectation, async |run| {
+            let new =
+                run.with_api_retries(async |user, _| user.read_cluster_json(&name).await).await?;
+            if let Some(dead_end) = new.as_ref().and_then(|it| dead_end_if_nodes_are_too_small(it))
+            {
+                return Ok(Unmeetable(dead_end));
+            }
+            let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
+                return Ok(Waiting(
+                    "the check created a second cluster for comparison, but that cluster has not \
+                     reached phase Running"
+                        .to_owned(),
+                ));
+            };
+            let edited = run.read_owned_objects(&edited).await?;
+            let new = run.read_owned_objects(&new).await?;
+            Ok(check_same_objects(&edited, &new))
+        })
+        .await
+    }
+}
