@@ -8,6 +8,8 @@
 
 pub mod adapter;
 pub mod destructive_call;
+#[doc(hidden)]
+pub mod example;
 pub mod faults;
 pub mod history;
 pub mod idle_budget;

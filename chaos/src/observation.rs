@@ -303,84 +303,9 @@ impl Observation {
     }
 }
 
-// Public for the tests of `scenarios`. A feature would make `cargo test` compile this crate again.
-#[doc(hidden)]
-pub mod example {
-    //! Builders for observations in tests.
-
-    use super::*;
-
-    /// Builds the pod `demo-<index>`. Its member has the ID `index + 1` and reports member 1 as the leader.
-    pub fn pod(index: u64, list: &[ListedMember]) -> ObservedPod {
-        let listed = list.iter().find(|listed| listed.id == index + 1);
-        let learner = listed.is_some_and(|listed| listed.learner);
-        let list = MemberList { linearizable: true, members: list.to_vec() };
-        ObservedPod {
-            name: format!("demo-{index}"),
-            uid: format!("pod-{index}"),
-            running: true,
-            ready: true,
-            member: Some(MemberStatus {
-                cluster: 7,
-                id: index + 1,
-                leader: 1,
-                learner,
-                applied: 10,
-                revision: 1,
-                database: 0,
-                version: "3.5.21".to_owned(),
-                list: (!learner).then_some(list),
-            }),
-            ..ObservedPod::default()
-        }
-    }
-
-    pub fn voter(id: u64) -> ListedMember {
-        ListedMember { id, name: format!("demo-{}", id - 1), learner: false }
-    }
-
-    pub fn learner(id: u64) -> ListedMember {
-        ListedMember { learner: true, ..voter(id) }
-    }
-
-    pub fn unstarted_voter(id: u64) -> ListedMember {
-        ListedMember { name: String::new(), ..voter(id) }
-    }
-
-    /// Builds an observation at second `at` with the member list `list` and a pod for each ID in `running`.
-    pub fn observation_at(
-        at: u64,
-        applied: u64,
-        list: &[ListedMember],
-        running: &[u64],
-    ) -> Observation {
-        let pods = running.iter().map(|id| {
-            let mut pod = pod(id - 1, list);
-            pod.member.iter_mut().for_each(|member| member.applied = applied);
-            pod
-        });
-        let resource = ObservedCluster {
-            uid: "u".to_owned(),
-            generation: 1,
-            observed_generation: Some(1),
-            wanted: running.len() as u32,
-            version: "3.5.21".to_owned(),
-            ready: running.len() as u32,
-            ..ObservedCluster::default()
-        };
-        Observation {
-            at: Duration::from_secs(at),
-            resource: Some(resource),
-            pods: pods.collect(),
-            were_members_queried: true,
-            ..Observation::default()
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::example::{observation_at, voter};
+    use crate::example::{observation_at, voter};
 
     #[test]
     fn a_removal_is_noticed_across_an_observation_without_a_member_list() {

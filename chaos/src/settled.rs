@@ -134,7 +134,10 @@ fn is_same_quantity(one: Option<&str>, other: Option<&str>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::{MemberList, MemberStatus, ObservedCluster, example::*};
+    use crate::{
+        example::*,
+        observation::{MemberList, MemberStatus, ObservedCluster},
+    };
 
     #[test]
     fn three_voters_that_agree_are_settled() {

@@ -353,7 +353,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::destructive_call::example::data_placement;
+    use crate::example::data_placement;
 
     #[test]
     fn only_a_single_intact_voter_is_outvoted_by_a_corrupt_majority() {

@@ -95,7 +95,7 @@ pub fn describe_coverage_key(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{ClusterStateAtFault::*, *};
-    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
+    use crate::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
     fn coverage_keys_are_displayed_with_the_current_fault_syntax() {

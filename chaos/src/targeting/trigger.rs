@@ -69,7 +69,7 @@ impl fmt::Display for FaultTrigger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
+    use crate::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
     fn each_situation_is_detected_only_when_it_holds() {

@@ -270,9 +270,9 @@ impl fmt::Display for FaultTarget {
 #[cfg(test)]
 mod tests {
     use super::{FaultTarget::*, *};
-    use crate::observation::{
-        ListedMember,
+    use crate::{
         example::{learner, observation_at, voter},
+        observation::ListedMember,
     };
 
     #[test]

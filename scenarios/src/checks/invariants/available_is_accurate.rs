@@ -70,9 +70,9 @@ impl Invariant for AvailableConditionIsAccurate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::{
-        Condition,
+    use chaos::{
         example::{observation_at, voter},
+        observation::Condition,
     };
 
     /// Member 1 is the leader, but has stepped down if it runs alone.

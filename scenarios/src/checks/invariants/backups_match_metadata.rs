@@ -196,10 +196,7 @@ impl BackupsMatchMetadata {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::{
-        destructive_call::example::{data_placement, observation_with_call},
-        observation::example::{observation_at, voter},
-    };
+    use chaos::example::{data_placement, observation_at, observation_with_call, voter};
 
     fn content_at(revision: i64) -> ObservedBackupMetadata {
         let cluster = "default/demo/u".to_owned();

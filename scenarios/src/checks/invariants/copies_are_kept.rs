@@ -95,7 +95,10 @@ fn find_lost_copy(record: &DestructiveCall, observed: &Observation) -> Option<St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::destructive_call::{ClusterDataPlacement, DestructiveCallEffect, example::*};
+    use chaos::{
+        destructive_call::{ClusterDataPlacement, DestructiveCallEffect},
+        example::*,
+    };
 
     fn violation_for(act: DestructiveCallEffect, before: ClusterDataPlacement) -> Option<String> {
         KeepsEnoughDataCopies.judge(&observation_with_call(act, before))

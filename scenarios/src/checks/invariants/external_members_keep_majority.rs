@@ -124,10 +124,7 @@ impl ExternalMembersKeepMajority {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::{
-        destructive_call::example::{data_placement, observation_with_call},
-        observation::example::{observation_at, pod, voter},
-    };
+    use chaos::example::{data_placement, observation_at, observation_with_call, pod, voter};
 
     /// Builds an observation of `count` voters, of which members 1 to 3 are external.
     fn with_voters(at: u64, count: u64) -> Observation {

@@ -47,7 +47,7 @@ impl StaleMemberListFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{observation_at, voter};
+    use chaos::example::{observation_at, voter};
 
     fn without_linearizable_reads(mut observed: Observation) -> Observation {
         for pod in &mut observed.pods {

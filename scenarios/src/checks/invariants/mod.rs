@@ -218,10 +218,8 @@ impl InvariantMonitor {
 mod tests {
     use super::*;
     use chaos::{
-        observation::{
-            ForbiddenBehavior::HalfABackup,
-            example::{learner, observation_at, unstarted_voter, voter},
-        },
+        example::{learner, observation_at, unstarted_voter, voter},
+        observation::ForbiddenBehavior::HalfABackup,
         targeting::FaultDamageKind::{Rollback, StoreObject},
     };
 

@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
     use chaos::{
-        observation::example::{observation_at, voter},
+        example::{observation_at, voter},
         world::OperatorInterceptor,
     };
 

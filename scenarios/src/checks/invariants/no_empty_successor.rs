@@ -69,7 +69,7 @@ impl LastClusterSeenServing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{observation_at, voter};
+    use chaos::example::{observation_at, voter};
 
     fn serving_observation(at: u64, uid: &str, revision: i64) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1)], &[1]);

@@ -103,7 +103,7 @@ impl Invariant for NoUnexplainedPanic {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{observation_at, voter};
+    use chaos::example::{observation_at, voter};
 
     fn observation(panic: &str, destroyed_at_secs: Option<u64>) -> Observation {
         let pod = ObservedPod { panic: Some(panic.to_owned()), ..ObservedPod::default() };

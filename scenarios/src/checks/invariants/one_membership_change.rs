@@ -64,7 +64,7 @@ fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{learner, observation_at, unstarted_voter, voter};
+    use chaos::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
     fn two_voters_that_have_not_started_are_a_violation() {

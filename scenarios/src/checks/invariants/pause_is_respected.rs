@@ -76,10 +76,11 @@ impl Invariant for PauseIsRespected {
 mod tests {
     use super::*;
     use chaos::{
-        destructive_call::ClusterChangeRestriction::Paused,
-        destructive_call::DestructiveCallEffect::{self, RemovesMember},
-        destructive_call::example::{data_placement, observation_with_call},
-        observation::example::{observation_at, voter},
+        destructive_call::{
+            ClusterChangeRestriction::Paused,
+            DestructiveCallEffect::{self, RemovesMember},
+        },
+        example::{data_placement, observation_at, observation_with_call, voter},
     };
 
     fn observation_with(at: u64, paused: bool, act: DestructiveCallEffect) -> Observation {

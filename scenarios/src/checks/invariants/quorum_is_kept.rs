@@ -259,7 +259,7 @@ fn format_member_ids(ids: &BTreeSet<u64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{learner, observation_at, unstarted_voter, voter};
+    use chaos::example::{learner, observation_at, unstarted_voter, voter};
 
     /// Observes members 1 and 2. Member 2 neither answers nor is ready, and its pod runs if `runs`.
     fn second_silent(at: u64, applied: u64, list: &[ListedMember], runs: bool) -> Observation {

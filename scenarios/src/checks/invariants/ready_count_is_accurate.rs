@@ -59,7 +59,7 @@ impl Invariant for ReadyCountIsAccurate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{observation_at, voter};
+    use chaos::example::{observation_at, voter};
 
     fn reported_ready(at: u64, ready: u32) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1)], &[1]);

@@ -103,10 +103,7 @@ impl RemovedStaysRemoved {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::{
-        destructive_call::example::{data_placement, observation_with_call},
-        observation::example::{observation_at, voter},
-    };
+    use chaos::example::{data_placement, observation_at, observation_with_call, voter};
 
     #[test]
     fn an_id_that_comes_back_is_a_violation() {

@@ -62,7 +62,7 @@ impl Invariant for SingleClusterId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::observation::example::{observation_at, voter};
+    use chaos::example::{observation_at, voter};
 
     fn observation_with_cluster_id(uid: &str, cluster: u64) -> Observation {
         let mut observed = observation_at(1, 10, &[voter(1)], &[1]);

@@ -125,8 +125,7 @@ mod tests {
     use super::*;
     use chaos::{
         destructive_call::DestructiveCallEffect,
-        destructive_call::example::{claim_names, data_placement, observation_with_call},
-        observation::example::{observation_at, voter},
+        example::{claim_names, data_placement, observation_at, observation_with_call, voter},
     };
 
     fn volume_deletion(members: &[u64]) -> DestructiveCallEffect {

@@ -39,8 +39,8 @@ impl Invariant for UnownedObjectsUntouched {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chaos::destructive_call::{
-        ClusterDataPlacement,
+    use chaos::{
+        destructive_call::ClusterDataPlacement,
         example::{data_placement, observation_with_call},
     };
 
