@@ -3,9 +3,11 @@
 //! Invariant: every run ends with a verdict and a command that reproduces it.
 //!
 //! Reading order: [`scenario`] (the language), [`runner`], [`client`] (the user's actions), [`worlds`], [`report`],
-//! [`fuzz`] (generated scenarios) and [`cli`]. The checks are in [`checks`], and the faults in the `chaos` crate.
+//! [`fuzz`] (generated scenarios), [`campaign`] and [`cli`]. The checks are in [`checks`], and the
+//! faults in the `chaos` crate.
 
 mod assess;
+pub mod campaign;
 pub mod checks;
 pub mod cli;
 pub mod client;

@@ -18,8 +18,8 @@ pub use args::{
     manifest::ManifestOption,
     run::RunArgs,
     search::{
-        CiArgs, FuzzArgs, MergeShardResultsArgs, PlantedBugsArgs, ScenarioGeneratorKind,
-        ShouldWriteShardResult, ShrinkArgs, SweepArgs,
+        CiArgs, FuzzArgs, MergeShardResultsArgs, PlantedBugsArgs, ShouldWriteShardResult,
+        ShrinkArgs, SweepArgs,
     },
     soak::{CompareSoakRunsArgs, SoakArgs},
 };

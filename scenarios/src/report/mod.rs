@@ -6,6 +6,7 @@ mod adapter_notes;
 pub mod card;
 mod category;
 mod comparison;
+pub(crate) mod files;
 mod impact;
 pub mod log_capture;
 pub(crate) mod panic;

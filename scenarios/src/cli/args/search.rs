@@ -1,14 +1,15 @@
 //! Command-line options for the commands that search for bugs: `fuzz`, `ci`, `merge`, `shrink`, `sweep` and `planted`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use chaos::mutants::PlantedBug;
-use clap::{ArgMatches, Args, FromArgMatches, ValueEnum, parser::ValueSource};
+use clap::{ArgMatches, Args, FromArgMatches, parser::ValueSource};
 
 use crate::{
+    campaign::{CampaignOptions, ScenarioGeneratorKind},
     cli::ManifestOption,
-    fuzz::{Shard, failure},
-    report::{reproduce, run::WorldKind},
+    fuzz::Shard,
+    report::run::WorldKind,
     scenario::Span,
     worlds::kube::KubeOptions,
 };
@@ -117,24 +118,35 @@ pub struct FuzzArgs {
 }
 
 impl FuzzArgs {
-    /// Returns the number of seeds to run, or `None` if only `--for` limits the campaign.
-    #[must_use]
-    pub fn seed_count(&self) -> Option<u64> {
-        self.seeds.or(self.lasting.is_none().then_some(100))
-    }
-
-    /// Returns the arguments that select the same world in another command. `sim` needs none.
-    pub(crate) fn world_args(&self) -> Vec<String> {
-        let world =
-            (self.world != WorldKind::Sim).then(|| format!("--world={}", self.world.name()));
-        let etcd = self.etcd.as_ref().map(|path| format!("--etcd={}", path.display()));
-        world.into_iter().chain(etcd).chain(self.kube.to_arguments()).collect()
-    }
-
-    /// Returns the command that runs the saved scenario `file` as this campaign did.
-    pub(crate) fn reproduce_command(&self, file: &Path, seed: u64) -> String {
-        let command = failure::reproduce_command(file, seed, self.planted);
-        format!("{command} {}", reproduce::join(&self.world_args())).trim_end().to_owned()
+    pub(crate) fn to_campaign_options(&self) -> CampaignOptions {
+        let Self { world, seed, lasting, jobs, shard, keep_going, until_reached, planted, .. } =
+            *self;
+        let Self { require_coverage, no_shrink, shrink_for, shrink_total, generator, .. } = *self;
+        CampaignOptions {
+            world,
+            etcd: self.etcd.clone(),
+            kube: self.kube.clone(),
+            seed,
+            seed_count: self.seeds.or(lasting.is_none().then_some(100)),
+            lasting,
+            jobs,
+            shard,
+            keep_going,
+            until_reached,
+            require_coverage,
+            no_shrink,
+            shrink_for,
+            shrink_total,
+            generator,
+            only: self.only.clone(),
+            without: self.without.clone(),
+            planted,
+            out: self.out.clone(),
+            html: self.html,
+            wants_result: self.wants_result.0,
+            limit_s: self.limit_s,
+            regressions: self.regressions.clone(),
+        }
     }
 }
 
@@ -163,17 +175,6 @@ impl Args for ShouldWriteShardResult {
     fn augment_args_for_update(command: clap::Command) -> clap::Command {
         command
     }
-}
-
-/// The generator that turns a seed into a scenario.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ScenarioGeneratorKind {
-    /// Use `unscripted` for 75% of the seeds, and `scripted` for the rest.
-    Mixed,
-    /// Random spec edits, annotation changes and faults, which may overlap in time, in a random environment.
-    Unscripted,
-    /// A built-in sequence of user actions with checks of their exact results, plus random faults.
-    Scripted,
 }
 
 /// Options of `scenarios ci`.

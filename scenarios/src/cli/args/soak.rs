@@ -6,7 +6,8 @@ use chaos::mutants::PlantedBug;
 use clap::Args;
 
 use crate::{
-    cli::{ManifestOption, ScenarioGeneratorKind, parse_report_path},
+    campaign::ScenarioGeneratorKind,
+    cli::{ManifestOption, parse_report_path},
     report::run::WorldKind,
     scenario::{EtcdVersion, Span, parse_version},
     worlds::kube::KubeOptions,

@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, path::Path, thread, time::Duration};
 
 use super::{
-    CommandResult, path_that_avoids_overwriting,
+    CommandResult,
     run_plan::{PlannedRun, RunSetup},
     save_report,
     single_run::{FinishedRun, run_once},
@@ -17,6 +17,7 @@ use crate::{
     cli::output::RunReporter,
     report::{
         Verdict, WorldComparison,
+        files::path_that_avoids_overwriting,
         run::{RunBehavior, RunOutcomeWithTrace, RunRequest},
     },
     scenario::{Action, Instruction, Scenario, ScenarioOptions, Span},

@@ -5,6 +5,7 @@
 mod adapter;
 mod adapter_setup;
 mod assess;
+mod campaign_reporter;
 mod card;
 mod ci;
 mod compare;
@@ -15,6 +16,7 @@ mod interruption;
 mod jobs;
 mod list;
 mod manual;
+mod merge;
 mod option_checks;
 mod outputs;
 mod planted;
@@ -28,20 +30,14 @@ mod soak;
 mod sweep;
 mod timeout;
 
-use std::{
-    fmt::Display,
-    fs,
-    io::{self, Write},
-    os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
-    process::ExitCode,
-};
+use std::{fmt::Display, path::Path, process::ExitCode};
 
 use super::output::color::Colorizer;
 use crate::{
+    campaign::CampaignError,
     cli::{Cli, Command},
     manifest::ManifestError,
-    report::{EXIT_BAD_INPUT, Verdict},
+    report::{EXIT_BAD_INPUT, Verdict, files::write_atomically},
     scenario::{
         library::{self, LoadError, NamedScenario},
         reference,
@@ -91,6 +87,16 @@ impl From<ManifestError> for CommandError {
     }
 }
 
+impl From<CampaignError> for CommandError {
+    fn from(error: CampaignError) -> Self {
+        match error {
+            CampaignError::World(_) => Self::BadInput(error.to_string()),
+            _ if error.is_bad_input() => bad_input_error(error),
+            _ => Self::Cannot(format!("error: {error}")),
+        }
+    }
+}
+
 fn bad_input_error(reason: impl Display) -> CommandError {
     CommandError::BadInput(format!("error: {reason}"))
 }
@@ -108,37 +114,9 @@ fn load_scenarios(names: &[String]) -> Result<Vec<NamedScenario>, LoadError> {
     Ok(found?.concat())
 }
 
-/// Writes `text` to `path`, creating parent directories. An interrupted write leaves the old contents intact.
-fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
-    let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::create_dir_all(folder)?;
-    if path.exists() && !path.is_file() {
-        return fs::write(path, text); // A special file such as /dev/stdout.
-    }
-    // The permissions of an ordinary new file, before the umask is applied.
-    let permissions = fs::Permissions::from_mode(0o666);
-    let mut file = tempfile::Builder::new().permissions(permissions).tempfile_in(folder)?;
-    file.write_all(text.as_bytes())?;
-    file.persist(path)?;
-    Ok(())
-}
-
 fn save_report(path: &Path, text: &str) -> CommandResult {
     write_atomically(path, text)
         .map_err(|why| failed_operation_error(format!("write {}: {why}", path.display())))
-}
-
-/// Returns a path at which `text` can be saved without overwriting different content. Tries `preferred` first, and then
-/// appends `-2`, `-3` and so on to its file stem.
-fn path_that_avoids_overwriting(preferred: &Path, text: &str) -> PathBuf {
-    let stem = preferred.file_stem().unwrap_or_default().to_string_lossy();
-    let (mut path, mut number) = (preferred.to_owned(), 1);
-    while path.symlink_metadata().is_ok() && !fs::read(&path).is_ok_and(|it| it == text.as_bytes())
-    {
-        number += 1;
-        path = preferred.with_file_name(format!("{stem}-{number}.scenario"));
-    }
-    path
 }
 
 #[must_use]
@@ -152,7 +130,7 @@ pub fn execute(cli: Cli) -> ExitCode {
         Command::CheckDeterminism(options) => determinism::check_determinism(&options),
         Command::Fuzz(options) => fuzz::run_fuzz(&options),
         Command::Ci(options) => ci::run_ci(&options),
-        Command::Merge(options) => fuzz::merge_shards(&options),
+        Command::Merge(options) => merge::merge_shards(&options),
         Command::Card(options) => card::score_operators(&options),
         Command::Adapter(options) => adapter::run_smoke_test(&options),
         Command::Shrink(options) => shrink::run(&options),

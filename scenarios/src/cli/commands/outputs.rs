@@ -12,13 +12,13 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandError, CommandResult, failed_operation_error, write_atomically};
+use super::{CommandError, CommandResult, failed_operation_error};
 use crate::{
     cli::{
         RunArgs,
         output::{index, junit},
     },
-    report::{Report, RunParameters, Verdict},
+    report::{Report, RunParameters, Verdict, files::write_atomically},
 };
 
 pub(super) struct RunOutputWriter<'a> {

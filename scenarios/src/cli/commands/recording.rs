@@ -9,6 +9,7 @@ use simulator::determinism::real_monotonic_time;
 
 use super::{CommandError, CommandResult};
 use crate::{
+    campaign::FailurePage,
     cli::output::page::{assessment::render_timeline, render_html, run_log::RunLog},
     report::{
         Report, RunParameters, StepReport,
@@ -101,5 +102,22 @@ impl RunRecording {
 
     pub(super) fn render_page(&self, report: &Report, scenario: &Scenario) -> String {
         render_html(report, scenario, &self.log)
+    }
+}
+
+impl FailurePage for RunRecording {
+    fn record(&mut self, event: RunEvent) {
+        self.record_event(event);
+    }
+
+    fn render(
+        mut self,
+        subject: RunParameters,
+        ran: RunOutcomeWithTrace,
+        wall: Duration,
+        scenario: &Scenario,
+    ) -> String {
+        let report = self.build_report(subject, ran, wall);
+        self.render_page(&report, scenario)
     }
 }

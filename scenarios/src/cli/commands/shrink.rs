@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::{
     CommandResult, bad_input_error,
-    fuzz::{worker_args, worker_spawn_error},
     run_plan::{resolve_planted_bug, resolve_seed},
     save_report,
 };
 use crate::{
+    campaign::{CampaignError, worker_args},
     cli::{ShrinkArgs, output::progress::ProgressSpinner},
     fuzz::{
         failure::fault_count,
@@ -59,7 +59,7 @@ pub(super) fn run(options: &ShrinkArgs) -> CommandResult<Verdict> {
     let smallest =
         shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut on_progress);
     progress.clear();
-    let smallest = smallest.map_err(worker_spawn_error)?;
+    let smallest = smallest.map_err(CampaignError::StartWorker)?;
     match smallest.tried {
         0 => eprintln!(
             "the scenario is unchanged, because no smaller version was tried. Either nothing in \

@@ -15,19 +15,18 @@ use chaos::{
 };
 use simulator::determinism::real_monotonic_time;
 
-use super::{
-    CommandResult, bad_input_error, path_that_avoids_overwriting, run_plan::apply_manifest,
-    save_report,
-};
+use super::{CommandResult, bad_input_error, run_plan::apply_manifest, save_report};
 use crate::{
     cli::{
         SweepArgs, WorldKind,
         output::{format_seconds, progress::ProgressSpinner},
     },
     fuzz::{FuzzRunResult, object_churn, run_fuzz_scenario},
-    report::{Verdict, format_count, reproduce},
+    report::{Verdict, files::path_that_avoids_overwriting, format_count, reproduce},
     scenario::{
-        Action, Instruction, Scenario, lexer, library, library::NamedScenario, matching, sentence,
+        Action, Instruction, Scenario, lexer,
+        library::{self, NamedScenario},
+        matching, sentence,
     },
 };
 

@@ -2,11 +2,14 @@
 //! that reproduces it.
 
 use super::{
-    campaign::{CampaignResult, findings},
+    campaign::findings,
     format_elapsed,
     markup::{escape_markup, render_page_start},
 };
-use crate::report::{Report, Verdict};
+use crate::{
+    campaign::CampaignSummary,
+    report::{Report, Verdict},
+};
 
 /// Renders an HTML page that lists `runs`, failures first. Each run is paired with the URL of its HTML report, if any.
 #[must_use]
@@ -24,7 +27,7 @@ pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
 
 /// Renders the HTML index of a fuzzing campaign's merged results. `url_for_seed` maps a seed to its page's URL, if any.
 pub(crate) fn render_campaign_html(
-    campaign: &CampaignResult<'_>,
+    campaign: &CampaignSummary<'_>,
     url_for_seed: impl Fn(u64) -> Option<String>,
 ) -> String {
     let mut html = render_header(&campaign.headline(), campaign.verdict == Verdict::Pass);

@@ -3,18 +3,18 @@
 //! Invariants: all output is derived from the report; JSON is a single document on stdout.
 
 pub(crate) mod assessment;
-pub mod campaign;
+pub(crate) mod campaign;
 pub mod card;
 pub mod color;
 pub mod console;
 pub mod corpus;
-pub mod index;
+pub(crate) mod index;
 pub mod json;
 pub mod junit;
 mod markup;
 pub mod page;
 pub mod progress;
-pub mod summary;
+pub(crate) mod summary;
 pub mod table;
 
 use std::time::Duration;

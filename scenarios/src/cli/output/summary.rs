@@ -1,11 +1,9 @@
 //! Renders the Markdown summary that CI shows for a build. Every failure has its reason and a command that reproduces
 //! it.
 
-use super::campaign::{
-    CampaignResult,
-    findings::{self, FailureReportEntry},
-};
+use super::campaign::findings::{self, FailureReportEntry};
 use crate::{
+    campaign::CampaignSummary,
     fuzz::{failure::FuzzFailure, shard::ScenarioSuiteResult},
     report::{Report, Verdict},
 };
@@ -25,7 +23,7 @@ pub fn render_markdown(
     page + &known_failures_note(&suite)
 }
 
-pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String {
+pub(crate) fn render_campaign_markdown(campaign: &CampaignSummary<'_>) -> String {
     let verdict = if campaign.verdict == Verdict::Pass { "PASS" } else { "FAILED" };
     let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
     page.extend(campaign.all_failure_entries().iter().map(render_failure));
@@ -34,7 +32,7 @@ pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String 
 }
 
 /// Renders the end of a fuzzing campaign's Markdown summary: overall errors, known failures and coverage.
-pub(crate) fn render_errors_and_coverage(campaign: &CampaignResult<'_>) -> String {
+pub(crate) fn render_errors_and_coverage(campaign: &CampaignSummary<'_>) -> String {
     let errors = campaign.campaign_level_errors().into_iter();
     let problems = errors.map(|it| format!("**{}**\n\n", escape_markdown(&it)));
     let known = campaign.known.iter().map(findings::format_known_cause);

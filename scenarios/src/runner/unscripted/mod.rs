@@ -1,6 +1,6 @@
 //! Runs unscripted (randomly generated) scenarios, whose actions may overlap in any way.
 //!
-//! An action that is impossible in the current state is skipped. The checks in [`crate::checks::oracles`] verify the result.
+//! An action that is impossible in the current state is skipped. [`crate::checks::oracles`] verifies the result.
 //!
 //! Test clients keep running through quorum loss. They stop during operations that may lose writes, such as a restore,
 //! and then restart with an empty request log. One extra client never stops, so that lost writes are still detected

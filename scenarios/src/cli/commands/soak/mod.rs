@@ -23,11 +23,11 @@ use super::{
     CommandError, CommandResult,
     adapter_setup::into_prepared_world,
     bad_input_error,
-    fuzz::selected_fault_kinds,
     option_checks::{ETCD_VERSION_HINT, check_etcd_option, reject_if},
 };
 use crate::{
-    cli::{self, ScenarioGeneratorKind},
+    campaign::{ScenarioGeneratorKind, selected_fault_kinds},
+    cli,
     fuzz::{
         generator::UPGRADE_TARGET_VERSIONS,
         soak::{MixedSoakEpisodes, SoakEpisodeGenerator},

@@ -1,7 +1,8 @@
 //! Describes a fuzzing campaign's failed runs, coverage and overall errors, in text that all report formats share.
 
-use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
+use super::NOTHING_TESTED_MESSAGE;
 use crate::{
+    campaign::CampaignSummary,
     fuzz::{
         failure::FuzzFailure,
         group::{FailureGroup, KnownFailureCause, group_by_cause},
@@ -156,7 +157,7 @@ pub(in crate::cli::output) fn format_coverage_section(
     [COVERAGE_INTRODUCTION.to_owned()].into_iter().chain(sections).chain([line]).collect()
 }
 
-impl CampaignResult<'_> {
+impl CampaignSummary<'_> {
     pub(in crate::cli::output) fn all_failure_entries(&self) -> Vec<FailureReportEntry> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }

@@ -13,34 +13,16 @@ use serde_json::{Value, json};
 use self::findings::FailureReportEntry;
 use super::{color::Colorizer, format_short_duration, junit, markup::escape_markup};
 use crate::{
-    cli::FuzzArgs,
-    fuzz::{
-        failure::FuzzFailure,
-        group::{KnownFailureCause, group_by_cause},
-        shard::ShardMergeSummary,
-        stats::CampaignStats,
-    },
+    campaign::{CampaignOptions, CampaignSummary},
+    fuzz::{failure::FuzzFailure, group::group_by_cause},
     report::Verdict,
-    stop_signal::StopSignal,
 };
 
 /// The message for a campaign that ran out of time before any run finished.
 pub(crate) const NOTHING_TESTED_MESSAGE: &str =
     "no run finished in the given time, so nothing was tested. Increase --for";
 
-pub struct CampaignResult<'a> {
-    pub tally: &'a CampaignStats,
-    pub found: &'a [FuzzFailure],
-    pub known: &'a [KnownFailureCause],
-    /// Details about the merged shards. `None` unless this is the report of `scenarios merge`.
-    pub merged: Option<&'a ShardMergeSummary>,
-    pub wall: Duration,
-    pub options: &'a FuzzArgs,
-    pub verdict: Verdict,
-    pub stopped: Option<StopSignal>,
-}
-
-impl CampaignResult<'_> {
+impl CampaignSummary<'_> {
     fn runs_per_core_minute(&self) -> f64 {
         self.tally.runs_per_cpu_minute(self.wall, self.options.jobs)
     }
@@ -52,20 +34,20 @@ impl CampaignResult<'_> {
 
 /// Returns the title of a fuzzing campaign, such as `fuzz seeds 7 to 106, shard 1/8`.
 #[must_use]
-pub fn campaign_name(options: &FuzzArgs) -> String {
-    let last = options.seed_count().map(|count| options.seed.saturating_add(count - 1));
+pub fn campaign_name(options: &CampaignOptions) -> String {
+    let last = options.seed_count.map(|count| options.seed.saturating_add(count - 1));
     let last = last.map_or("and up".to_owned(), |last| format!("to {last}"));
-    let FuzzArgs { seed, shard, .. } = options;
+    let CampaignOptions { seed, shard, .. } = options;
     format!("fuzz seeds {seed} {last}, shard {shard}")
 }
 
 /// Renders the text report: statistics, then the findings, and the verdict last.
 #[must_use]
-pub fn render_text(campaign: &CampaignResult<'_>) -> String {
-    let CampaignResult { tally, options, .. } = campaign;
+pub fn render_text(campaign: &CampaignSummary<'_>, lists_situations: bool) -> String {
+    let CampaignSummary { tally, options, .. } = campaign;
     let mut text = String::new();
     let missing = campaign.unreached_coverage_targets();
-    if options.situations {
+    if lists_situations {
         let planner =
             tally.coverage.coverage_by_category().map(|section| (section.title, section.reached));
         for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
@@ -76,11 +58,11 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
         }
     }
     // With `--until-reached`, a situation that was not reached fails the campaign.
-    if options.situations || options.until_reached.is_some() {
+    if lists_situations || options.until_reached.is_some() {
         let described = missing.iter().copied().map(describe_coverage_key);
         text.extend(described.map(|situation| format!("  not reached: {situation}\n")));
     }
-    let lists_gaps = options.situations || options.require_coverage;
+    let lists_gaps = lists_situations || options.require_coverage;
     text.extend(
         findings::format_coverage_section(tally, lists_gaps).into_iter().map(|it| it + "\n"),
     );
@@ -89,7 +71,7 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     }
     let (reached, all) =
         (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
-    let listed = if options.situations {
+    let listed = if lists_situations {
         ""
     } else {
         ". Pass --situations to list the tested and the untested ones"
@@ -128,14 +110,14 @@ fn format_failure(failure: &FailureReportEntry) -> String {
 }
 
 #[must_use]
-pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
-    let CampaignResult { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
+pub fn render_json(campaign: &CampaignSummary<'_>) -> Value {
+    let CampaignSummary { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
     let [rules, actions, waiting_reasons] = tally.coverage.coverage_by_category();
     json!({
         "verdict": verdict,
         "exit_code": verdict.exit_code(),
         "first_seed": options.seed,
-        "seeds": options.seed_count(),
+        "seeds": options.seed_count,
         "stopped_by": stopped.map(|it| it.to_string()),
         "shard": options.shard.to_string(),
         "runs": tally.runs,
@@ -167,8 +149,8 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
 /// Renders a JUnit report with one test case for the campaign and one per failure cause. The test cases of known
 /// failures are marked as skipped.
 #[must_use]
-pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
-    let CampaignResult { known, wall, options, .. } = campaign;
+pub fn render_junit(campaign: &CampaignSummary<'_>) -> String {
+    let CampaignSummary { known, wall, options, .. } = campaign;
     let mut cases = String::new();
     let mut problems = campaign.campaign_level_errors();
     // A campaign that is still running may yet reach the missing coverage.

@@ -2,24 +2,23 @@
 //!
 //! Invariant: a failure's scenario, HTML page and JUnit report are on disk before the failure is printed.
 
-use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use simulator::determinism::real_monotonic_time;
 
 use super::{
+    error::{CampaignError, CampaignResult},
     generator::SeededScenarioFactory,
+    options::CampaignOptions,
+    reporter::CampaignReporter,
     saved_failures::SavedFailures,
-    worker::{campaign_worker_args, worker_spawn_error},
 };
 use crate::{
-    cli::{
-        FuzzArgs,
-        commands::{
-            CommandError, CommandResult, bad_input_error, failed_operation_error,
-            path_that_avoids_overwriting, save_report,
-        },
-        output::{campaign as show, progress::ProgressSpinner},
-    },
     fuzz::{
         FuzzRunResult,
         coverage::PlannerCoverage,
@@ -31,14 +30,15 @@ use crate::{
         worker::{FuzzWorkerTask, WorkerTaskResult},
         worker_pool::WorkerPool,
     },
+    report::files::{path_that_avoids_overwriting, write_atomically},
     scenario::{Scenario, parse},
     stop_signal,
 };
 
-pub(super) struct FuzzCampaign<'a> {
-    pub(super) options: &'a FuzzArgs,
+pub(crate) struct FuzzCampaign<'a> {
+    pub(super) options: &'a CampaignOptions,
     pub(super) role: FuzzCampaignMode,
-    pub(super) generator: SeededScenarioFactory,
+    generator: &'a SeededScenarioFactory,
     pub(super) tally: CampaignStats,
     /// The new failures: those whose cause matches no scenario marked `known to fail`.
     pub(super) found: Vec<FuzzFailure>,
@@ -52,11 +52,10 @@ pub(super) struct FuzzCampaign<'a> {
     pub(super) began: Duration,
     /// The wall-clock time spent on all seeds, once they have finished.
     pub(super) took: Option<Duration>,
-    pub(super) progress: ProgressSpinner,
-    last_logged: Duration,
+    pub(super) reporter: &'a mut dyn CampaignReporter,
 }
 
-pub(in crate::cli::commands) enum FuzzCampaignMode {
+pub(crate) enum FuzzCampaignMode {
     /// This process fuzzes one shard (a share of the seeds) and writes the result to `folder`. For `scenarios ci`,
     /// `suite` holds the results of the scenario files that ran before fuzzing.
     Shard {
@@ -68,11 +67,16 @@ pub(in crate::cli::commands) enum FuzzCampaignMode {
 
 impl<'a> FuzzCampaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
-    pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> CommandResult<Self> {
-        let (began, generator) = (real_monotonic_time(), SeededScenarioFactory::new(options)?);
+    pub(crate) fn new(
+        options: &'a CampaignOptions,
+        role: FuzzCampaignMode,
+        generator: &'a SeededScenarioFactory,
+        reporter: &'a mut dyn CampaignReporter,
+    ) -> CampaignResult<Self> {
+        let began = real_monotonic_time();
         let targets = situations::fault_combinations_to_cover(&generator.kinds);
         let fit = |scenario| generator.fit_to_world(scenario);
-        let saved_failures = SavedFailures::load(&options.out, &options.regressions, fit);
+        let saved_failures = SavedFailures::load(&options.out, &options.regressions, fit, reporter);
         let campaign = Self {
             options,
             role,
@@ -86,32 +90,26 @@ impl<'a> FuzzCampaign<'a> {
             state: FuzzShardState::Running,
             began,
             took: None,
-            progress: ProgressSpinner::on_stderr(),
-            last_logged: began,
+            reporter,
         };
-        let folder = options.out.display();
-        fs::create_dir_all(&options.out).map_err(|error| {
-            bad_input_error(format!("failed to create the output directory `{folder}`: {error}"))
-        })?;
-        campaign.write_junit_report().map_err(CommandError::reclassify_as_bad_input)?;
-        campaign.save_shard_result().map_err(CommandError::reclassify_as_bad_input)?;
+        fs::create_dir_all(&options.out)
+            .map_err(|source| CampaignError::CreateFolder { path: options.out.clone(), source })?;
+        campaign.write_junit_report()?;
+        campaign.save_shard_result()?;
         Ok(campaign)
     }
 
     pub(super) fn worker_pool(&self) -> WorkerPool {
         let (jobs, limit) = (self.options.jobs, Duration::from_secs(self.options.limit_s));
-        WorkerPool { jobs, arguments: campaign_worker_args(self.options), limit }
+        WorkerPool { jobs, arguments: self.options.worker_args(), limit }
     }
 
-    /// Runs the fuzzing campaign. Records `earlier_results`, reruns this shard's saved failing scenarios as regression
-    /// tests, and then runs `tasks`.
+    /// Reruns the known failures and this shard's saved failing scenarios, and then runs its seeds.
     ///
-    /// The time limit applies only to `tasks`, so that no regression test is skipped.
-    pub(super) fn run(
-        &mut self,
-        earlier_results: Vec<WorkerTaskResult>,
-        tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
-    ) -> CommandResult {
+    /// The time limit applies only to the seeds, so that no regression test is skipped.
+    pub(crate) fn run(&mut self) -> CampaignResult {
+        let (earlier_results, generator) = (self.rerun_known_failures()?, self.generator);
+        let tasks = self.options.shard_seeds().map(|seed| generator.task_for_seed(seed));
         self.began = real_monotonic_time();
         let mut continues = true;
         for result in earlier_results {
@@ -125,7 +123,7 @@ impl<'a> FuzzCampaign<'a> {
             ran = self.run_tasks(tasks, until);
         }
         self.took = Some(real_monotonic_time() - self.began);
-        self.progress.clear();
+        self.reporter.clear_progress();
         ran?;
         self.state = if stop_signal::received_stop_signal().is_some() {
             FuzzShardState::StoppedBySignal
@@ -144,7 +142,7 @@ impl<'a> FuzzCampaign<'a> {
         &mut self,
         tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
         until: Option<Duration>,
-    ) -> CommandResult<bool> {
+    ) -> CampaignResult<bool> {
         let pool = self.worker_pool();
         let is_over = || {
             let is_late = until.is_some_and(|until| real_monotonic_time() >= until);
@@ -158,17 +156,19 @@ impl<'a> FuzzCampaign<'a> {
             handled = self.handle_result(result);
             matches!(handled, Ok(true))
         });
-        ran.map_err(worker_spawn_error)?;
+        ran.map_err(CampaignError::StartWorker)?;
         handled
     }
 
     /// Records one run's result and returns whether the campaign should continue.
-    fn handle_result(&mut self, result: WorkerTaskResult) -> CommandResult<bool> {
+    fn handle_result(&mut self, result: WorkerTaskResult) -> CampaignResult<bool> {
         let passed = result.attempt.passed();
         if passed && result.is_remembered {
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
-            self.progress.clear();
-            eprintln!("{}: failed in an earlier fuzzing run, but passes now", file.display());
+            self.reporter.note(&format!(
+                "{}: failed in an earlier fuzzing run, but passes now",
+                file.display()
+            ));
             return Ok(true);
         }
         self.tally.add_run(&result.attempt);
@@ -177,20 +177,20 @@ impl<'a> FuzzCampaign<'a> {
         if is_new_failure {
             self.save_failure(result)?;
         }
-        let total = self.options.seed_count().map(|it| it.div_ceil(self.options.shard.of));
+        let total = self.options.seed_count.map(|it| it.div_ceil(self.options.shard.of));
         let line = self.tally.progress_line(
             total.map(|total| total + self.saved_failures.len() as u64),
             self.options.lasting.map(|it| it.duration()),
             real_monotonic_time() - self.began,
             self.options.jobs,
         );
-        self.show_progress(&line);
+        self.reporter.show_progress(&line);
         let reached = |times| self.tally.coverage_targets_with_too_few_hits(times).is_empty();
         let enough = self.options.until_reached.is_some_and(reached);
         Ok((!is_new_failure || self.options.keep_going) && !enough)
     }
 
-    fn save_failure(&mut self, result: WorkerTaskResult) -> CommandResult {
+    fn save_failure(&mut self, result: WorkerTaskResult) -> CampaignResult {
         let seed = result.attempt.seed;
         if self.found.iter().any(|found| found.attempt.seed == seed) {
             return Ok(()); // The saved file already has a smaller scenario.
@@ -228,23 +228,18 @@ impl<'a> FuzzCampaign<'a> {
     }
 
     /// Adds a failure to the reports. Prints it in full unless an earlier failure had the same cause.
-    fn report_failure(&mut self, found: FuzzFailure) -> CommandResult {
+    fn report_failure(&mut self, found: FuzzFailure) -> CampaignResult {
         let FuzzRunResult { seed, cause, .. } = &found.attempt;
         let first = self.found.iter().find(|other| other.attempt.cause == *cause);
-        let is_new_cause = first.is_none();
-        let message = match first {
-            Some(first) => {
-                format!("seed {seed}: failed with the same cause as seed {}\n", first.attempt.seed)
-            }
-            None => show::format_failed_run(&found),
-        };
-        self.found.push(found);
+        let (seed, first_seed) = (*seed, first.map(|it| it.attempt.seed));
+        self.found.push(found.clone());
         self.write_junit_report()?;
-        if is_new_cause {
+        if let Some(first) = first_seed {
+            self.reporter.note(&format!("seed {seed}: failed with the same cause as seed {first}"));
+        } else {
             self.save_shard_result()?;
+            self.reporter.show_failure(&found);
         }
-        self.progress.clear();
-        eprint!("{message}");
         Ok(())
     }
 
@@ -253,7 +248,7 @@ impl<'a> FuzzCampaign<'a> {
         seed: u64,
         scenario: String,
         page: Option<&str>,
-    ) -> CommandResult {
+    ) -> CampaignResult {
         let usual = failure::scenario_path(&self.options.out, seed);
         let file = self
             .files
@@ -264,7 +259,7 @@ impl<'a> FuzzCampaign<'a> {
         page.map_or(Ok(()), |page| self.write_failure_page(seed, page))
     }
 
-    pub(super) fn write_failure_page(&self, seed: u64, page: &str) -> CommandResult {
+    pub(super) fn write_failure_page(&self, seed: u64, page: &str) -> CampaignResult {
         let (usual, file) =
             (failure::scenario_path(&self.options.out, seed), self.scenario_path(seed));
         // The worker that rendered the page assumed the default file name.
@@ -273,28 +268,20 @@ impl<'a> FuzzCampaign<'a> {
         save_report(&file.with_extension("html"), &page.replace(&*usual, &actual))
     }
 
-    pub(super) fn scenario_path(&self, seed: u64) -> PathBuf {
+    pub(crate) fn scenario_path(&self, seed: u64) -> PathBuf {
         let usual = || failure::scenario_path(&self.options.out, seed);
         self.files.get(&seed).cloned().unwrap_or_else(usual)
     }
 
-    pub(super) fn parse_saved_scenario(&self, seed: u64) -> CommandResult<Scenario> {
-        self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
-            failed_operation_error(format!(
-                "read the saved scenario of seed {seed}. To save the scenario again, run `scenarios fuzz \
-                 --seed {seed} --seeds 1`"
-            ))
-        })
+    pub(super) fn parse_saved_scenario(&self, seed: u64) -> CampaignResult<Scenario> {
+        self.texts
+            .get(&seed)
+            .and_then(|text| parse(text).ok())
+            .ok_or(CampaignError::UnreadableScenario(seed))
     }
+}
 
-    /// Shows a progress line. If stderr is not a terminal, prints at most one line every `--tell-every-s` seconds.
-    pub(super) fn show_progress(&mut self, line: &str) {
-        self.progress.show(line);
-        let now = real_monotonic_time();
-        let is_due = || (now - self.last_logged).as_secs() >= self.options.tell_every_s;
-        if !self.progress.is_visible() && is_due() {
-            self.last_logged = now;
-            eprintln!("{line}");
-        }
-    }
+pub(super) fn save_report(path: &Path, text: &str) -> CampaignResult {
+    write_atomically(path, text)
+        .map_err(|source| CampaignError::Write { path: path.to_owned(), source })
 }

@@ -7,11 +7,10 @@ use std::time::Duration;
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    campaign::FuzzCampaign,
-    worker::{campaign_worker_args, worker_spawn_error},
+    error::{CampaignError, CampaignResult},
+    state::FuzzCampaign,
 };
 use crate::{
-    cli::{commands::CommandResult, output::format_short_duration},
     fuzz::{
         failure::{FuzzFailure, fault_count, instruction_count, with_failure_header},
         group::group_by_cause,
@@ -29,7 +28,7 @@ const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl FuzzCampaign<'_> {
     /// Minimizes one failing scenario per failure cause, until the `--shrink-total` time budget is used up.
-    pub(super) fn shrink_failures(&mut self) -> CommandResult {
+    pub(crate) fn shrink_failures(&mut self) -> CampaignResult {
         // Shrinking needs runs that are fast and repeatable.
         if self.options.no_shrink || self.options.world != WorldKind::Sim {
             return Ok(());
@@ -62,7 +61,7 @@ impl FuzzCampaign<'_> {
         &mut self,
         found: FuzzFailure,
         time_limit: Duration,
-    ) -> CommandResult<FuzzFailure> {
+    ) -> CampaignResult<FuzzFailure> {
         let SmallestFailingScenario { scenario, answer, tried } =
             self.find_smallest_scenario(&found, time_limit)?;
         let mut shrunk = FuzzFailure { tried, shrink_skipped: false, ..found };
@@ -82,17 +81,14 @@ impl FuzzCampaign<'_> {
         &mut self,
         found: &FuzzFailure,
         time_limit: Duration,
-    ) -> CommandResult<SmallestFailingScenario> {
+    ) -> CampaignResult<SmallestFailingScenario> {
         let seed = found.attempt.seed;
         let run = Duration::from_secs(self.options.limit_s);
         let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time: time_limit, run };
-        eprintln!(
-            "seed {seed}: shrinking for at most {} to find a smaller scenario that still fails",
-            format_short_duration(time_limit)
-        );
+        self.reporter.begin_shrinking(seed, time_limit);
         let saved = self.parse_saved_scenario(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
-        let arguments = campaign_worker_args(self.options);
+        let arguments = self.options.worker_args();
         let mut on_progress = |tried: u32, smallest: &Scenario| {
             let left = fault_count(smallest);
             let faults = if left == 1 { "fault" } else { "faults" };
@@ -100,11 +96,11 @@ impl FuzzCampaign<'_> {
                 "seed {seed}: shrinking attempt {tried}. The smallest scenario that still fails \
                  has {left} {faults}"
             );
-            self.show_progress(&line);
+            self.reporter.show_progress(&line);
         };
         let smallest =
             shrink_with_limits(&scenario, &found.attempt, &limits, &arguments, &mut on_progress);
-        self.progress.clear();
-        smallest.map_err(worker_spawn_error)
+        self.reporter.clear_progress();
+        smallest.map_err(CampaignError::StartWorker)
     }
 }

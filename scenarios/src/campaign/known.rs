@@ -4,9 +4,11 @@
 //! why it fails. Other failures with the same cause count as that bug. If the scenario now passes, nothing is recorded,
 //! so an outdated mark cannot hide a new failure.
 
-use super::{campaign::FuzzCampaign, worker::worker_spawn_error};
+use super::{
+    error::{CampaignError, CampaignResult},
+    state::FuzzCampaign,
+};
 use crate::{
-    cli::commands::CommandResult,
     fuzz::{
         FailureSymptom, FuzzRunResult, cause::FailureCause, group::KnownFailureCause,
         worker::WorkerTaskResult,
@@ -20,7 +22,7 @@ impl FuzzCampaign<'_> {
     /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug.
     ///
     /// Returns the runs in which the expected failure did not occur, so that the caller can report them.
-    pub(super) fn rerun_known_failures(&mut self) -> CommandResult<Vec<WorkerTaskResult>> {
+    pub(super) fn rerun_known_failures(&mut self) -> CampaignResult<Vec<WorkerTaskResult>> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();
         let collect = |result| {
@@ -28,7 +30,7 @@ impl FuzzCampaign<'_> {
             true
         };
         let is_stopped = || stop_signal::received_stop_signal().is_some();
-        self.worker_pool().run(tasks, is_stopped, collect).map_err(worker_spawn_error)?;
+        self.worker_pool().run(tasks, is_stopped, collect).map_err(CampaignError::StartWorker)?;
         results.sort_by_key(|result| result.tag);
         let (shard, mut failures) = (self.options.shard, Vec::new());
         for result in results {
@@ -37,7 +39,7 @@ impl FuzzCampaign<'_> {
             // Only a definite failure may suppress other runs with the same cause.
             let verdict = result.attempt.verdict();
             if Verdict::FAILED.contains(&verdict) {
-                eprintln!("{file} fails as expected: {note}");
+                self.reporter.note(&format!("{file} fails as expected: {note}"));
                 let cause = result.attempt.cause;
                 let known = KnownFailureCause { cause, file, note, seeds: vec![] };
                 self.add_known_failure_cause(known);
@@ -49,7 +51,7 @@ impl FuzzCampaign<'_> {
                 "the run was undecided: a check could not reach a decision. Keep the `known to \
                  fail` line, because the bug may still exist"
             };
-            eprintln!("{file} is marked `known to fail`, but {outcome}");
+            self.reporter.note(&format!("{file} is marked `known to fail`, but {outcome}"));
             // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
@@ -75,11 +77,10 @@ impl FuzzCampaign<'_> {
             return false;
         };
         if known.seeds.is_empty() {
-            self.progress.clear();
-            eprintln!(
+            self.reporter.note(&format!(
                 "seed {}: failed with the same cause as scenario {}, which is known to fail",
                 failed.seed, known.file
-            );
+            ));
         }
         known.add_seed(failed.seed);
         self.tally.known += 1;

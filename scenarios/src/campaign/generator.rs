@@ -3,18 +3,18 @@
 use std::{iter, sync::Arc};
 
 use chaos::{faults::Fault, mutants::PlantedBug};
-use clap::ValueEnum;
 use rand::Rng;
 use simulator::determinism::Seed;
 
-use super::filter_fault_kinds;
+use super::{
+    error::{CampaignError, CampaignResult},
+    fault_filter::filter_fault_kinds,
+    options::{CampaignOptions, ScenarioGeneratorKind},
+};
 use crate::{
-    cli::{
-        FuzzArgs, ScenarioGeneratorKind, WorldKind,
-        commands::{CommandError, CommandResult, bad_input_error},
-    },
     fuzz::{generate, given_cluster, unscripted, worker::FuzzWorkerTask},
-    manifest::Manifest,
+    manifest::{Manifest, ManifestError},
+    report::run::WorldKind,
     scenario::Scenario,
     worlds::{MissingAbilities, WorldAbilities},
 };
@@ -26,19 +26,23 @@ const UNSCRIPTED_SCENARIO_FRACTION: f64 = 0.75;
 const MAX_DRAWS_OF_FIRST_SEED: usize = 200;
 
 /// Generates fuzzing scenarios from seeds. Used by both the main process and its worker processes.
-pub(super) struct SeededScenarioFactory {
+pub(crate) struct SeededScenarioFactory {
     kind: ScenarioGeneratorKind,
     /// The fault kinds that may be injected with any `--generator`.
     pub(super) kinds: Vec<Fault>,
     /// The fault kinds that may be injected with `--generator unscripted`. A superset of `kinds`.
     all_kinds: Vec<Fault>,
-    pub(super) abilities: WorldAbilities,
+    pub(crate) abilities: WorldAbilities,
     planted: Option<&'static PlantedBug>,
     manifest: Option<Arc<Manifest>>,
 }
 
 impl SeededScenarioFactory {
-    pub(super) fn new(options: &FuzzArgs) -> CommandResult<Self> {
+    /// Calls `load_manifest`, which may print notes, only if the other options are valid.
+    pub(crate) fn new(
+        options: &CampaignOptions,
+        load_manifest: impl FnOnce() -> Result<Option<Arc<Manifest>>, ManifestError>,
+    ) -> CampaignResult<Self> {
         // With unscripted scenarios, real operator bugs could be mistaken for the planted one.
         let default = options
             .planted
@@ -47,24 +51,20 @@ impl SeededScenarioFactory {
         let mut known = Fault::one_of_each_kind();
         known.retain(|it| it.definition().is_drawn || kind != ScenarioGeneratorKind::Scripted);
         let abilities =
-            WorldAbilities::detect(options.world, options.etcd.as_deref(), &options.kube);
-        let abilities = abilities.map_err(|it| CommandError::BadInput(it.to_string()))?.0;
+            WorldAbilities::detect(options.world, options.etcd.as_deref(), &options.kube)?.0;
         let mut all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
         all_kinds.retain(|it| abilities.has_all(it.definition().needs));
         if all_kinds.is_empty() && !options.only.is_empty() && options.world != WorldKind::Sim {
-            return Err(bad_input_error(format!(
-                "`--world {}` can inject none of the faults that --only selects. Use `--world sim`",
-                options.world.name()
-            )));
+            return Err(CampaignError::NoInjectableFault(options.world));
         }
-        let manifest = options.manifest.load(options.world)?;
+        let manifest = load_manifest()?;
         all_kinds.retain(|fault| manifest.as_ref().is_none_or(|it| it.allows_fault(fault)));
         let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
         let factory =
             Self { kind, kinds, all_kinds, abilities, planted: options.planted, manifest };
         if !factory.draws(options.seed).take(MAX_DRAWS_OF_FIRST_SEED).any(|it| it.is_ok()) {
             let first = factory.fit_to_world(factory.draw(options.seed));
-            first.map_err(|it| bad_input_error(format!("no generated scenario can run. {it}")))?;
+            first.map_err(CampaignError::NothingCanRun)?;
         }
         Ok(factory)
     }
@@ -74,19 +74,8 @@ impl SeededScenarioFactory {
         self.abilities.fit(scenario, self.planted)
     }
 
-    /// Returns the `scenarios fuzz` arguments that affect scenario generation, such as `--only=kill`.
-    ///
-    /// Worker processes are started with these arguments. `scenarios merge` checks that all shards had the same ones.
-    pub(super) fn command_line_args(options: &FuzzArgs) -> Vec<String> {
-        let kind = options.generator.and_then(|it| it.to_possible_value());
-        let kind = kind.map(|it| format!("--generator={}", it.get_name()));
-        let only = options.only.iter().map(|words| format!("--only={words}"));
-        let without = options.without.iter().map(|words| format!("--without={words}"));
-        kind.into_iter().chain(only).chain(without).chain(options.world_args()).collect()
-    }
-
     /// Returns the first scenario for `seed` that the world can run. In `sim`, that is the first one drawn.
-    pub(super) fn generate_scenario(&self, seed: u64) -> Scenario {
+    pub(crate) fn generate_scenario(&self, seed: u64) -> Scenario {
         let runnable = self.draws(seed).find_map(Result::ok);
         runnable.unwrap_or_else(|| unreachable!("the sequence of draws has no end"))
     }

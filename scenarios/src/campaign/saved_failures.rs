@@ -10,6 +10,7 @@ use std::{
 
 use chaos::text;
 
+use super::reporter::CampaignReporter;
 use crate::{
     fuzz::{failure, worker::FuzzWorkerTask},
     scenario::{Scenario, parse},
@@ -34,7 +35,7 @@ pub(super) struct KnownFailureFile {
 
 /// Returns the scenario files in `folder` that the fuzzer does not load as regression tests. Such a file is either not
 /// named `fuzz-SEED.scenario` or cannot be parsed.
-pub(in crate::cli::commands) fn unloadable_scenario_files(folder: &Path) -> BTreeSet<PathBuf> {
+pub(crate) fn unloadable_scenario_files(folder: &Path) -> BTreeSet<PathBuf> {
     let is_loaded = |it: &Path| seed_from_file_name(it).is_some() && read_scenario(it).is_some();
     scenario_files_in(folder).filter(|path| !is_loaded(path)).collect()
 }
@@ -60,18 +61,21 @@ impl SavedFailures {
         folder: &Path,
         regressions: &[PathBuf],
         fit_to_world: impl Fn(Scenario) -> Result<Scenario, MissingAbilities>,
+        reporter: &mut dyn CampaignReporter,
     ) -> Self {
         let mut saved = Self::default();
         for path in scenario_files_in(folder).chain(regressions.to_vec()).collect::<BTreeSet<_>>() {
             let named_seed = seed_from_file_name(&path).filter(|_| !regressions.contains(&path));
             let Some(scenario) = read_scenario(&path) else {
                 if named_seed.is_some() {
-                    eprintln!("skipping an unreadable scenario file: {}", path.display());
+                    reporter
+                        .note(&format!("skipping an unreadable scenario file: {}", path.display()));
                 }
                 continue;
             };
-            let warn =
-                |it: &MissingAbilities| eprintln!("skipped {}: {}", path.display(), it.summary());
+            let warn = |it: &MissingAbilities| {
+                reporter.note(&format!("skipped {}: {}", path.display(), it.summary()))
+            };
             let Ok(scenario) = fit_to_world(scenario).inspect_err(warn) else { continue };
             if let Some(note) = scenario.run_as.known.clone() {
                 let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
