@@ -1,5 +1,5 @@
 //! Records of operator calls that can destroy data. Each record says which members and volumes held the cluster's data
-//! just before the call. The [`crate::invariants`] decide which calls are violations.
+//! just before the call. The invariants in `scenarios` decide which calls are violations.
 //!
 //! A call is recorded only if it took effect. The location of the data is read from Kubernetes objects and disks, not
 //! from the cluster's status.
@@ -92,50 +92,5 @@ impl ClusterDataPlacement {
     ) -> impl Iterator<Item = (&'a str, &'a MemberDataDirState)> {
         let volumes = self.volumes.iter().filter(|it| claims.contains(&it.claim));
         volumes.flat_map(|volume| volume.data.iter().map(|data| (volume.claim.as_str(), data)))
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod example {
-    //! Test helpers that build destructive calls. Member N has its data on the PVC `data-N`.
-
-    use super::*;
-    use crate::Observation;
-
-    /// Builds a test [`ClusterDataPlacement`] with voter IDs 1 to `voters`. The members in `holders` have identical data.
-    pub(crate) fn data_placement(
-        wanted: u32,
-        voters: u64,
-        holders: &[u64],
-    ) -> ClusterDataPlacement {
-        let claims = |but: u64| {
-            let peers = holders.iter().filter(move |id| **id != but);
-            peers.map(|id| format!("data-{id}")).collect()
-        };
-        let volumes = holders.iter().map(|id| VolumeWithMemberData {
-            claim: format!("data-{id}"),
-            in_reach: true,
-            going: false,
-            data: vec![MemberDataDirState { member: *id, committed: 10, also_on: claims(*id) }],
-        });
-        ClusterDataPlacement {
-            wanted: Some(wanted),
-            voters: Some((1..=voters).collect()),
-            learners: BTreeSet::new(),
-            volumes: volumes.collect(),
-        }
-    }
-
-    pub(crate) fn observation_with_call(
-        act: DestructiveCallEffect,
-        before: ClusterDataPlacement,
-    ) -> Observation {
-        let call =
-            DestructiveCall { at: Duration::from_secs(1), call: "CALL".to_owned(), act, before };
-        Observation { destructive_calls: vec![call], ..Observation::default() }
-    }
-
-    pub(crate) fn claim_names(members: &[u64]) -> BTreeSet<String> {
-        members.iter().map(|id| format!("data-{id}")).collect()
     }
 }
