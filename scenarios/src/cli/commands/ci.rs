@@ -11,6 +11,7 @@ use std::{
 
 use super::{CommandError, CommandResult, bad_input_error, fuzz, run, save_report};
 use crate::{
+    campaign::{FuzzCampaignMode, unloadable_scenario_files},
     cli::{
         CiArgs, Cli, Command, FuzzArgs, RunArgs,
         output::{json, summary},
@@ -31,7 +32,7 @@ pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
     let verdict = json::overall_verdict(&reports);
     println!("\nfuzzing for {}:", options.lasting);
     let suite = Some(ScenarioSuiteResult::from_reports(&reports));
-    let role = fuzz::FuzzCampaignMode::Shard { folder: options.out.clone(), suite };
+    let role = FuzzCampaignMode::Shard { folder: options.out.clone(), suite };
     let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_ci_job_summary(&options.out, &page)?;
@@ -92,7 +93,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> CommandResult<(RunArgs, Fuz
         [] => run.push("*".to_owned()),
         named => run.extend(named.iter().cloned()),
     }
-    let skipped = fuzz::unloadable_scenario_files(&options.out.join("found"));
+    let skipped = unloadable_scenario_files(&options.out.join("found"));
     run.extend(skipped.iter().map(|path| path.to_string_lossy().into_owned()));
     let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
     let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());

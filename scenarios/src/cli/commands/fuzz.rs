@@ -7,9 +7,10 @@ use super::{
     option_checks::{check_etcd_option, check_kube_options, reject_if},
     recording::RunRecording,
 };
-pub(super) use crate::campaign::{FuzzCampaignMode, unloadable_scenario_files};
 use crate::{
-    campaign::{FuzzCampaign, SeededScenarioFactory, run_idle_worker, run_worker},
+    campaign::{
+        FuzzCampaign, FuzzCampaignMode, SeededScenarioFactory, run_idle_worker, run_worker,
+    },
     cli::{
         FuzzArgs,
         output::{campaign as show, summary},
