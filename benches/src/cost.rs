@@ -7,7 +7,7 @@ use scenarios::cli::memory_usage::memory_kib;
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.
 const PROC_CLOCK_TICK: Duration = Duration::from_millis(10);
 
-pub fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+pub(crate) fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let before = process_cpu_time();
     let done = work();
     (done, process_cpu_time().saturating_sub(before))
@@ -19,7 +19,7 @@ pub fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 ///
 /// Panics if `/proc/self/stat` cannot be read.
 #[must_use]
-pub fn process_cpu_time() -> Duration {
+pub(crate) fn process_cpu_time() -> Duration {
     cpu_time_of("self").expect("/proc/self/stat is readable on Linux")
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn cpu_time_of(process: &str) -> io::Result<Duration> {
 
 /// Returns a memory figure of `process` in MiB. `field` names the figure in `/proc/<process>/status`, such as `VmRSS`.
 #[must_use]
-pub fn memory_mib(process: &str, field: &str) -> Option<f64> {
+pub(crate) fn memory_mib(process: &str, field: &str) -> Option<f64> {
     memory_kib(process, field).map(|kib| kib as f64 / 1024.0)
 }
 

@@ -24,7 +24,7 @@ const MAX_CONCURRENT_CLUSTER_CREATIONS: usize = 50;
 
 /// An error while creating or updating the clusters.
 #[derive(Debug, thiserror::Error)]
-pub enum FleetError {
+pub(crate) enum FleetError {
     #[error("failed to call the API server: {0}")]
     Refused(#[from] kube::Error),
     #[error("failed to wait for the cluster's status: {0}")]
@@ -33,7 +33,7 @@ pub enum FleetError {
 
 /// A set of equally sized EtcdClusters in dedicated namespaces.
 #[derive(Clone)]
-pub struct Fleet {
+pub(crate) struct Fleet {
     client: Client,
     count: usize,
     members: u32,
@@ -43,13 +43,13 @@ pub struct Fleet {
 impl Fleet {
     /// Describes a fleet of `count` clusters with `members` members each, without creating them.
     #[must_use]
-    pub fn new(client: Client, count: usize, members: u32) -> Self {
+    pub(crate) fn new(client: Client, count: usize, members: u32) -> Self {
         Self { client, count, members, backups: false }
     }
 
     /// Sets whether each cluster has scheduled backups and scheduled restore tests (drills).
     #[must_use]
-    pub fn with_backups(self, backups: bool) -> Self {
+    pub(crate) fn with_backups(self, backups: bool) -> Self {
         Self { backups, ..self }
     }
 
@@ -58,7 +58,7 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if an API request or a watch fails.
-    pub async fn launch(&self) -> Result<(), FleetError> {
+    pub(crate) async fn launch(&self) -> Result<(), FleetError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         for number in (0..self.count).step_by(CLUSTERS_PER_NAMESPACE) {
             let mut namespace = Namespace::default();
@@ -98,7 +98,7 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if an API request or a watch fails.
-    pub async fn measure_edit_latencies(
+    pub(crate) async fn measure_edit_latencies(
         &self,
         edit_count: usize,
     ) -> Result<Vec<Duration>, FleetError> {

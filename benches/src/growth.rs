@@ -83,7 +83,7 @@ pub fn report(curves: &[GrowthBenchmarkVariable], output_dir: &Path) -> Result<(
 /// # Errors
 ///
 /// Fails if the child process does not produce a result.
-pub fn measure_in_subprocess(
+pub(crate) fn measure_in_subprocess(
     idle: IdleBenchmarkOptions,
 ) -> Result<IdleBenchmarkMeasurements, Box<dyn Error>> {
     let options = [
@@ -146,7 +146,7 @@ fn format_table_row(
 
 /// Returns the nearest-rank quantile `fraction` (0 to 1) of `sorted`, or NaN if the slice is empty.
 #[must_use]
-pub fn quantile(sorted: &[f64], fraction: f64) -> f64 {
+pub(crate) fn quantile(sorted: &[f64], fraction: f64) -> f64 {
     let last = sorted.len().saturating_sub(1);
     let index = (sorted.len() as f64 * fraction).ceil() as usize;
     let found = sorted.get(index.saturating_sub(1).min(last));

@@ -55,7 +55,7 @@ fn parse_cluster_count(text: &str) -> Result<usize, String> {
 impl IdleBenchmarkOptions {
     /// Returns the number of nodes needed for all members, at least 3.
     #[must_use]
-    pub fn node_count(&self) -> usize {
+    pub(crate) fn node_count(&self) -> usize {
         (self.pod_count() / MEMBERS_PER_NODE).max(3)
     }
 

@@ -2,8 +2,8 @@
 
 pub mod api;
 pub mod by_hand;
-pub mod cost;
-pub mod fleet;
+mod cost;
+mod fleet;
 pub mod growth;
 pub mod idle;
 pub mod members;

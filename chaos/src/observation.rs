@@ -215,7 +215,7 @@ pub struct ListedMember {
 
 impl ObservedPod {
     #[must_use]
-    pub fn ordinal(&self) -> Option<u32> {
+    pub(crate) fn ordinal(&self) -> Option<u32> {
         self.name.rsplit_once('-')?.1.parse().ok()
     }
 }

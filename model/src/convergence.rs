@@ -30,19 +30,19 @@ enum WorldOrOperatorFirst {
 }
 
 /// A sequence of steps in which the cluster gets stuck or a safety rule is broken, although all faults have stopped.
-pub struct ConvergenceFailure {
+pub(crate) struct ConvergenceFailure {
     /// The steps of the run, each with the state before it.
     pub taken: Vec<(Step, World)>,
     pub broken: OperatorRuleViolation,
 }
 
 /// Checks that the cluster converges to its spec once faults stop. Remembers which states are known to converge.
-pub struct ConvergenceChecker {
+pub(crate) struct ConvergenceChecker {
     by_schedule: [(WorldOrOperatorFirst, FingerprintSet); 2],
 }
 
 impl ConvergenceChecker {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let schedules = [WorldOrOperatorFirst::World, WorldOrOperatorFirst::Operator];
         Self { by_schedule: schedules.map(|schedule| (schedule, FingerprintSet::new())) }
     }
@@ -53,7 +53,7 @@ impl ConvergenceChecker {
     /// # Errors
     /// Returns the steps taken and the safety rule that they break, or [`OperatorRuleViolation::Stuck`] if the spec is never
     /// reached.
-    pub fn check_convergence(
+    pub(crate) fn check_convergence(
         &mut self,
         world: &World,
         decisions: &mut PlannerDecisionCache<'_>,

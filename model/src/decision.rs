@@ -31,7 +31,7 @@ pub type Planner<'a> = &'a dyn Fn(&Desired, &Observed, Timestamp) -> Plan;
 
 /// A planned action, with the member identified by its ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ModelAction {
+pub(crate) enum ModelAction {
     Add(u8),
     Promote(u8),
     Remove(u8, RemovalReason),
@@ -42,7 +42,7 @@ pub enum ModelAction {
 
 /// What the operator decides in one reconcile pass: the objects to write, the action to take, and the new status.
 #[derive(Clone, Debug)]
-pub struct PlannerDecision {
+pub(crate) struct PlannerDecision {
     pub replicas: Option<u8>,
     pub files: Option<[File; MAX_MEMBERS]>,
     pub act: Option<ModelAction>,
@@ -58,7 +58,7 @@ pub struct PlannerDecision {
     pub finding: Option<String>,
 }
 
-pub struct PlannerDecisionCache<'a> {
+pub(crate) struct PlannerDecisionCache<'a> {
     planner: Planner<'a>,
     translator: ModelPlannerConverter,
     learner_limit: usize,
@@ -67,7 +67,7 @@ pub struct PlannerDecisionCache<'a> {
 }
 
 impl<'a> PlannerDecisionCache<'a> {
-    pub fn new(planner: Planner<'a>, version: EtcdVersion) -> Self {
+    pub(crate) fn new(planner: Planner<'a>, version: EtcdVersion) -> Self {
         Self {
             planner,
             translator: ModelPlannerConverter::new(version),
@@ -78,16 +78,16 @@ impl<'a> PlannerDecisionCache<'a> {
     }
 
     /// Returns how often the planner has run, which is once for each distinct [`OperatorView`].
-    pub fn planner_call_count(&self) -> usize {
+    pub(crate) fn planner_call_count(&self) -> usize {
         self.all.len()
     }
 
-    pub fn learner_limit(&self) -> usize {
+    pub(crate) fn learner_limit(&self) -> usize {
         self.learner_limit
     }
 
     /// Returns what the planner decides when it observes `view`. Runs the planner only if the result is not cached.
-    pub fn decision_for(&mut self, view: &OperatorView) -> &PlannerDecision {
+    pub(crate) fn decision_for(&mut self, view: &OperatorView) -> &PlannerDecision {
         let key = view.cache_key();
         if let Some(&index) = self.by_view.get(&key) {
             return &self.all[index];
@@ -99,7 +99,7 @@ impl<'a> PlannerDecisionCache<'a> {
     }
 
     /// Describes what the operator plans to do when it observes `view`, for example `wait (QuorumLost)`.
-    pub fn describe_plan(&self, view: &OperatorView) -> String {
+    pub(crate) fn describe_plan(&self, view: &OperatorView) -> String {
         let (_, _, plan) = self.run_planner(view);
         match (&plan.action, &plan.waiting) {
             (Some(action), _) => action.to_string(),

@@ -15,36 +15,36 @@ use crate::{
 };
 
 impl World {
-    pub fn is_pod_running(&self, slot: usize) -> bool {
+    pub(crate) fn is_pod_running(&self, slot: usize) -> bool {
         self.kube.slots[slot].pod == Pod::Running
     }
 
     /// Returns the ordinals of the voters.
-    pub fn voters(&self) -> impl Iterator<Item = usize> + '_ {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = usize> + '_ {
         all_pod_ordinals().filter(|slot| self.members[*slot].role == Role::Voter)
     }
 
-    pub fn running_voter_count(&self) -> usize {
+    pub(crate) fn running_voter_count(&self) -> usize {
         self.voters().filter(|slot| self.is_pod_running(*slot)).count()
     }
 
     /// Whether a majority of voters runs.
-    pub fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         self.formed && self.running_voter_count() >= quorum(self.voters().count())
     }
 
     /// Whether the cluster has a leader and so serves requests.
-    pub fn has_leader(&self) -> bool {
+    pub(crate) fn has_leader(&self) -> bool {
         self.leader.is_some()
     }
 
-    pub fn learner_count(&self) -> usize {
+    pub(crate) fn learner_count(&self) -> usize {
         all_pod_ordinals().filter(|slot| self.members[*slot].role == Role::Learner).count()
     }
 
     /// Applies the changes that etcd makes on its own. A new cluster bootstraps once enough members run. A leader steps
     /// down if it has stopped, is no longer a voter, or has lost quorum.
-    pub fn update_bootstrap_and_leader_state(&mut self) {
+    pub(crate) fn update_bootstrap_and_leader_state(&mut self) {
         if !self.formed {
             self.bootstrap_if_majority_is_running();
         }
@@ -75,7 +75,7 @@ impl World {
 
     /// Whether etcd accepts `change`. Every change needs a leader. Adding a member requires all voters to be connected.
     /// Removing a voter requires a majority of the remaining voters to be connected.
-    pub fn etcd_accepts(&self, change: MembershipChange, learner_limit: usize) -> bool {
+    pub(crate) fn etcd_accepts(&self, change: MembershipChange, learner_limit: usize) -> bool {
         let voters = self.voters().count();
         self.has_leader()
             && match change {
@@ -103,7 +103,7 @@ impl World {
     }
 
     /// Commits `change`. Does nothing if the member to add already exists, or the member to promote or remove is gone.
-    pub fn commit_membership_change(&mut self, change: MembershipChange) {
+    pub(crate) fn commit_membership_change(&mut self, change: MembershipChange) {
         match change {
             MembershipChange::Add(slot) => {
                 let member = &mut self.members[usize::from(slot)];
@@ -142,7 +142,10 @@ impl World {
     /// Returns the model state after the kubelet starts etcd in the pending or exited pod at ordinal `slot`, or the
     /// correctness rule that this start violates. Returns `None` if the container cannot start, or nothing would
     /// change.
-    pub fn start_container(&self, slot: usize) -> Option<Result<Self, OperatorRuleViolation>> {
+    pub(crate) fn start_container(
+        &self,
+        slot: usize,
+    ) -> Option<Result<Self, OperatorRuleViolation>> {
         let seen = self.kube.slots[slot];
         let has_exited = matches!(seen.pod, Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig);
         let waits = seen.pod == Pod::Pending || has_exited;
@@ -194,7 +197,7 @@ impl World {
     }
 
     /// Returns the state after member `slot` publishes its client URLs, or `None` if it cannot or already has.
-    pub fn publish_client_urls(&self, slot: usize) -> Option<Self> {
+    pub(crate) fn publish_client_urls(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
         let is_due = member.role != Role::None && member.published != Published::All;
         let can_publish = self.is_pod_running(slot) && self.has_leader();
@@ -204,7 +207,7 @@ impl World {
     }
 
     /// Returns the state after member `slot` is elected leader, or `None` if it cannot be elected now.
-    pub fn elect_leader(&self, slot: usize) -> Option<Self> {
+    pub(crate) fn elect_leader(&self, slot: usize) -> Option<Self> {
         let is_eligible = self.members[slot].role == Role::Voter && self.is_pod_running(slot);
         let can_elect = self.leader.is_none() && self.has_quorum();
         self.successor_if_enabled(is_eligible && can_elect, |world| {
@@ -213,7 +216,7 @@ impl World {
     }
 
     /// Returns the state after a fault erases the data of member `slot` and crashes it, or `None` if it has no data.
-    pub fn lose_data(&self, slot: usize) -> Option<Self> {
+    pub(crate) fn lose_data(&self, slot: usize) -> Option<Self> {
         self.successor_if_enabled(self.members[slot].data == Data::Here, |world| {
             world.members[slot].lose_data();
             world.mark_container_crashed(slot);
@@ -222,7 +225,7 @@ impl World {
     }
 
     /// Marks the member's container as crashed if it is running.
-    pub fn mark_container_crashed(&mut self, slot: usize) {
+    pub(crate) fn mark_container_crashed(&mut self, slot: usize) {
         let pod = &mut self.kube.slots[slot].pod;
         if *pod == Pod::Running {
             *pod = Pod::Crashed;
@@ -230,7 +233,7 @@ impl World {
     }
 
     /// Whether so many voters have lost their data that the cluster can never regain quorum.
-    pub fn is_quorum_permanently_lost(&self) -> bool {
+    pub(crate) fn is_quorum_permanently_lost(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {
             Data::Here => false,
@@ -243,7 +246,7 @@ impl World {
 }
 
 impl MemberState {
-    pub fn lose_data(&mut self) {
+    pub(crate) fn lose_data(&mut self) {
         if self.data == Data::Here {
             self.data = Data::Lost;
         }

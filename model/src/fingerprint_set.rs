@@ -5,23 +5,23 @@
 /// The value of an empty bucket. To avoid a clash, a fingerprint that is itself 0 is stored as 1.
 const EMPTY_BUCKET_MARKER: u64 = 0;
 
-pub struct FingerprintSet {
+pub(crate) struct FingerprintSet {
     buckets: Vec<u64>,
     len: usize,
 }
 
 impl FingerprintSet {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { buckets: vec![EMPTY_BUCKET_MARKER; 1 << 12], len: 0 }
     }
 
-    pub fn contains(&self, fingerprint: u64) -> bool {
+    pub(crate) fn contains(&self, fingerprint: u64) -> bool {
         let fingerprint = fingerprint.max(1);
         self.buckets[self.find_bucket(fingerprint)] == fingerprint
     }
 
     /// Adds a fingerprint. Returns `false` if it was already present.
-    pub fn insert(&mut self, fingerprint: u64) -> bool {
+    pub(crate) fn insert(&mut self, fingerprint: u64) -> bool {
         let fingerprint = fingerprint.max(1);
         let index = self.find_bucket(fingerprint);
         if self.buckets[index] == fingerprint {

@@ -10,12 +10,12 @@ use crate::{
     world::{KubeObjectsState, MAX_MEMBERS, MemberState, Pod, World, all_pod_ordinals},
 };
 
-pub const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
+pub(crate) const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
 /// How long ago the cluster last changed. The model has no clock, so it gives this same age to every past event, such
 /// as a pod starting or a member going down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimeSinceClusterChange {
+pub(crate) enum TimeSinceClusterChange {
     /// One second: shorter than every timeout of the planner.
     Young,
     /// 30 seconds: long enough for the planner's short delays to pass, but not for its long timeouts to expire.
@@ -25,9 +25,9 @@ pub enum TimeSinceClusterChange {
 }
 
 impl TimeSinceClusterChange {
-    pub const ALL: [Self; 3] = [Self::Young, Self::Settled, Self::Old];
+    pub(crate) const ALL: [Self; 3] = [Self::Young, Self::Settled, Self::Old];
 
-    pub fn duration(self) -> SignedDuration {
+    pub(crate) fn duration(self) -> SignedDuration {
         SignedDuration::from_secs(match self {
             Self::Young => 1,
             Self::Settled => 30,
@@ -38,7 +38,7 @@ impl TimeSinceClusterChange {
 
 /// The cluster state as the operator observes it in one reconcile pass.
 #[derive(Clone, Copy, Debug)]
-pub struct OperatorView {
+pub(crate) struct OperatorView {
     pub members: [MemberState; MAX_MEMBERS],
     pub answers: [bool; MAX_MEMBERS],
     pub leader: Option<u8>,
@@ -50,7 +50,7 @@ impl OperatorView {
     /// Returns the part of `world` that the operator can observe. A member answers the operator only if it is running
     /// and its current pod is in the operator's cache. The member with the ordinal `unreachable` never answers.
     #[must_use]
-    pub fn from_world(
+    pub(crate) fn from_world(
         world: &World,
         age: TimeSinceClusterChange,
         unreachable: Option<usize>,
@@ -72,7 +72,7 @@ impl OperatorView {
 
     /// Returns the planner's entire input, packed into 114 bits.
     #[must_use]
-    pub fn cache_key(&self) -> u128 {
+    pub(crate) fn cache_key(&self) -> u128 {
         let (mut low, mut high) = (BitWriter::default(), BitWriter::default());
         for slot in all_pod_ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };

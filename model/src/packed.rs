@@ -10,7 +10,7 @@ use crate::world::{
 
 /// A model state ([`World`]) packed into bits: one `u64` per member, and one for the cluster-wide state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PackedWorld([u64; MAX_MEMBERS + 1]);
+pub(crate) struct PackedWorld([u64; MAX_MEMBERS + 1]);
 
 #[derive(Default)]
 pub(crate) struct BitWriter {
@@ -52,7 +52,7 @@ const PACKED_NO_LEADER: u64 = 7;
 
 impl PackedWorld {
     #[must_use]
-    pub fn new(world: &World) -> Self {
+    pub(crate) fn new(world: &World) -> Self {
         let mut words = [0; MAX_MEMBERS + 1];
         for slot in all_pod_ordinals() {
             let mut writer = BitWriter::default();
@@ -70,7 +70,7 @@ impl PackedWorld {
     }
 
     #[must_use]
-    pub fn unpack(&self) -> World {
+    pub(crate) fn unpack(&self) -> World {
         let mut reader = BitReader(self.0[MAX_MEMBERS]);
         let leader = reader.read_bits(3);
         let formed = reader.read_bool();
@@ -116,7 +116,7 @@ impl PackedWorld {
     /// Returns a 64-bit hash of the state. The chance that any two of n states have the same hash is about n²/2⁶⁵. For
     /// twenty million states, that is one in 100,000.
     #[must_use]
-    pub fn fingerprint(&self) -> u64 {
+    pub(crate) fn fingerprint(&self) -> u64 {
         hash_words(&self.0)
     }
 }

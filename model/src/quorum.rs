@@ -1,5 +1,5 @@
 //! The majority rule, which the model defines independently of the operator that it checks.
 
-pub fn quorum(voters: usize) -> usize {
+pub(crate) fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }

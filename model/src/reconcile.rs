@@ -18,7 +18,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReconcileOutcome {
+pub(crate) enum ReconcileOutcome {
     /// The reconcile pass runs to its end. A failed action needs no variant of its own: the operator does not remember
     /// failures, so the next pass behaves as if the action had never been tried.
     Whole,
@@ -34,7 +34,7 @@ pub enum ReconcileOutcome {
 /// The parameters of one reconcile pass in the model: the time since the cluster last changed, which member is
 /// unreachable, and whether the pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReconcilePass {
+pub(crate) struct ReconcilePass {
     pub age: TimeSinceClusterChange,
     /// The ordinal of a member that the operator cannot reach.
     pub unreachable: Option<usize>,
@@ -43,7 +43,7 @@ pub struct ReconcilePass {
 
 impl ReconcilePass {
     #[must_use]
-    pub fn without_faults(age: TimeSinceClusterChange) -> Self {
+    pub(crate) fn without_faults(age: TimeSinceClusterChange) -> Self {
         Self { age, unreachable: None, end: ReconcileOutcome::Whole }
     }
 }
@@ -52,7 +52,7 @@ impl ReconcilePass {
 ///
 /// Returns `None` if the pass changes nothing, or if the outcome `pass.end` is impossible. For example,
 /// [`ReconcileOutcome::Late`] (a delayed membership change) is impossible if the plan changes no membership.
-pub fn run_reconcile_pass(
+pub(crate) fn run_reconcile_pass(
     world: &World,
     pass: ReconcilePass,
     decisions: &mut PlannerDecisionCache<'_>,

@@ -78,7 +78,7 @@ type RuleCheck = Result<(), OperatorRuleViolation>;
 
 /// Checks two safety rules for the reconcile pass that turned `before` into `after`. A scale-down must not remove the
 /// pod of a member that has data, unless the desired size is 0. An existing cluster must not be bootstrapped again.
-pub fn check_scale_down_and_bootstrap(before: &World, after: &World) -> RuleCheck {
+pub(crate) fn check_scale_down_and_bootstrap(before: &World, after: &World) -> RuleCheck {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
     if before.kube.size > 0 && replicas < pods(before) {
@@ -102,7 +102,7 @@ pub fn check_scale_down_and_bootstrap(before: &World, after: &World) -> RuleChec
 }
 
 /// Checks the planner's action against the cluster's actual state, which may differ from what the operator saw.
-pub fn check_action(world: &World, action: ModelAction, learner_limit: usize) -> RuleCheck {
+pub(crate) fn check_action(world: &World, action: ModelAction, learner_limit: usize) -> RuleCheck {
     match action {
         ModelAction::Add(_) => check_member_addition(world, learner_limit),
         ModelAction::Promote(slot) => check_learner_promotion_is_safe(world, slot),

@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(crate) enum Step {
     Pass(ReconcilePass),
     Gone(usize),
     ClaimGone(usize),
@@ -35,12 +35,12 @@ pub enum Step {
     Freeze,
 }
 
-pub type ModelStepResult = Result<World, OperatorRuleViolation>;
+pub(crate) type ModelStepResult = Result<World, OperatorRuleViolation>;
 
 /// A function that receives each possible step with its result.
 type StepVisitor<'a> = &'a mut dyn FnMut(Step, ModelStepResult);
 
-pub fn for_each_step(
+pub(crate) fn for_each_step(
     world: &World,
     max_cluster_size: u8,
     decisions: &mut PlannerDecisionCache<'_>,
@@ -72,7 +72,7 @@ pub fn for_each_step(
 
 /// Calls `visit` for each normal action that etcd or Kubernetes can take for pod ordinal `slot`, such as creating the
 /// pod or electing its member as leader.
-pub fn visit_environment_steps(world: &World, slot: usize, visit: StepVisitor<'_>) {
+pub(crate) fn visit_environment_steps(world: &World, slot: usize, visit: StepVisitor<'_>) {
     let infallible = [
         (Step::Gone(slot), world.finish_pod_deletion(slot)),
         (Step::ClaimGone(slot), world.finish_claim_deletion(slot)),
@@ -91,7 +91,7 @@ pub fn visit_environment_steps(world: &World, slot: usize, visit: StepVisitor<'_
     }
 }
 
-pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
+pub(crate) fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     let mut next = World { pending: None, ..*world };
     next.commit_membership_change(change);
     next
@@ -165,7 +165,7 @@ fn for_each_faulty_reconcile_pass(
 impl Step {
     /// Describes the step for a trace. A reconcile pass includes its plan.
     #[must_use]
-    pub fn describe(&self, world: &World, decisions: &PlannerDecisionCache<'_>) -> String {
+    pub(crate) fn describe(&self, world: &World, decisions: &PlannerDecisionCache<'_>) -> String {
         let Self::Pass(pass) = self else { return self.to_string() };
         let view = OperatorView::from_world(world, pass.age, pass.unreachable);
         format!("{self}. Its plan: {}", decisions.describe_plan(&view))

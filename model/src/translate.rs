@@ -32,7 +32,7 @@ const CLUSTER_ID: u64 = 0xc;
 const VOLUME_SIZE: &str = "1Gi";
 
 /// Converts an [`OperatorView`] into the planner's input, and the planner's output back into the model's types.
-pub struct ModelPlannerConverter {
+pub(crate) struct ModelPlannerConverter {
     /// The planner's desired states, indexed by cluster size and then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
@@ -55,7 +55,7 @@ struct MemberIdentityAndConfigs {
 
 impl ModelPlannerConverter {
     /// Creates a translator for this etcd version. Precomputes each member's name, ID, URLs and configuration files.
-    pub fn new(version: EtcdVersion) -> Self {
+    pub(crate) fn new(version: EtcdVersion) -> Self {
         let desired = default_desired_state(version);
         let identity = &desired.identity;
         let ids: BTreeMap<u32, u64> = all_pod_ordinals()
@@ -92,11 +92,11 @@ impl ModelPlannerConverter {
         Self { desired: std::array::from_fn(with_size), version: version.to_string(), slots }
     }
 
-    pub fn desired_state_for(&self, view: &OperatorView) -> &Desired {
+    pub(crate) fn desired_state_for(&self, view: &OperatorView) -> &Desired {
         &self.desired[usize::from(view.kube.size)][usize::from(view.kube.bad)]
     }
 
-    pub fn observed_state_for(&self, view: &OperatorView) -> Observed {
+    pub(crate) fn observed_state_for(&self, view: &OperatorView) -> Observed {
         let mut observed = Observed {
             stateful_set: view.kube.set.map(|set| StatefulSetView {
                 uid: "set".into(),
@@ -201,7 +201,10 @@ impl ModelPlannerConverter {
     }
 
     /// Converts an entry of the EtcdCluster's `status.members` to the model's type. Also returns the member's ordinal.
-    pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, MemberStatusEntry)> {
+    pub(crate) fn parse_member_status(
+        &self,
+        member: &MemberStatus,
+    ) -> Option<(usize, MemberStatusEntry)> {
         let slot = all_pod_ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);
         let record = MemberStatusEntry {
@@ -237,7 +240,10 @@ impl ModelPlannerConverter {
     /// # Panics
     ///
     /// If a file has `force-new-cluster`: quorum recovery is not modelled.
-    pub fn classify_config_files(&self, files: &BTreeMap<String, String>) -> [File; MAX_MEMBERS] {
+    pub(crate) fn classify_config_files(
+        &self,
+        files: &BTreeMap<String, String>,
+    ) -> [File; MAX_MEMBERS] {
         std::array::from_fn(|slot| {
             let slot = &self.slots[slot];
             let Some(file) = files.get(&slot.file_name) else { return File::None };

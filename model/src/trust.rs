@@ -22,7 +22,7 @@ const MEMBER_COUNT: usize = CERT_MOUNTING_PROCESS_COUNT - 1;
 const CA_PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SigningCa {
+pub(crate) enum SigningCa {
     /// The cluster's own CA. The number counts how often the user has replaced the CAs.
     Cluster(u8),
     /// A CA that the operator generates ahead of time for the next rotation. `Next(n)` will replace `Cluster(n)`.
@@ -33,7 +33,7 @@ pub enum SigningCa {
 
 /// The model's summary of a cluster's certificates: which CA signed each one, and which CAs each trust bundle lists.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SignersAndTrustBundles {
+pub(crate) struct SignersAndTrustBundles {
     server: SigningCa,
     authorities: Vec<SigningCa>,
     operator: SigningCa,

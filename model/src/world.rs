@@ -12,7 +12,7 @@ macro_rules! states {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $state:ident),+ $(,)? }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum $name { $($(#[$about])* $state),+ }
+        pub(crate) enum $name { $($(#[$about])* $state),+ }
 
         impl $name {
             const ALL: &'static [Self] = &[$(Self::$state),+];
@@ -110,7 +110,7 @@ states! {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemberStatusEntry {
+pub(crate) struct MemberStatusEntry {
     pub member_ref: RecordedMember,
     pub learner: bool,
     pub volume: Volume,
@@ -118,7 +118,7 @@ pub struct MemberStatusEntry {
 
 /// The Kubernetes data for one StatefulSet ordinal: pod, PVC, EtcdCluster status entry and etcd configuration file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KubeObjectsAtOrdinal {
+pub(crate) struct KubeObjectsAtOrdinal {
     pub pod: Pod,
     /// The template that the pod was created from.
     pub template: Template,
@@ -130,14 +130,14 @@ pub struct KubeObjectsAtOrdinal {
 
 /// The etcd member, if any, at one StatefulSet ordinal: its role, its member list entry and its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemberState {
+pub(crate) struct MemberState {
     pub role: Role,
     pub published: Published,
     pub data: Data,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StatefulSetState {
+pub(crate) struct StatefulSetState {
     pub replicas: u8,
     /// The template for new pods.
     pub template: Template,
@@ -145,7 +145,7 @@ pub struct StatefulSetState {
 
 /// The state that the operator reads from the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KubeObjectsState {
+pub(crate) struct KubeObjectsState {
     pub slots: [KubeObjectsAtOrdinal; MAX_MEMBERS],
     pub set: Option<StatefulSetState>,
     pub size: u8,
@@ -155,7 +155,7 @@ pub struct KubeObjectsState {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StaleCache {
+pub(crate) struct StaleCache {
     pub kube: KubeObjectsState,
     /// For each ordinal, whether the cache and the API server have the same pod (or both have none).
     pub same_pod: [bool; MAX_MEMBERS],
@@ -167,21 +167,21 @@ pub struct StaleCache {
 
 /// A membership change that etcd has not committed yet, and may commit at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MembershipChange {
+pub(crate) enum MembershipChange {
     Add(u8),
     Promote(u8),
     Remove(u8),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RemainingEditsAndFaults {
+pub(crate) struct RemainingEditsAndFaults {
     pub edits: u8,
     pub faults: u8,
 }
 
 /// One state of the model: the etcd members, the Kubernetes objects and the operator's cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct World {
+pub(crate) struct World {
     pub members: [MemberState; MAX_MEMBERS],
     pub kube: KubeObjectsState,
     pub cache: Option<StaleCache>,
@@ -194,7 +194,7 @@ pub struct World {
     pub left: RemainingEditsAndFaults,
 }
 
-pub fn all_pod_ordinals() -> std::ops::Range<usize> {
+pub(crate) fn all_pod_ordinals() -> std::ops::Range<usize> {
     0..MAX_MEMBERS
 }
 
@@ -203,19 +203,19 @@ pub(crate) fn ordinal_to_u8(slot: usize) -> u8 {
 }
 
 impl MemberStatusEntry {
-    pub const NONE: Self =
+    pub(crate) const NONE: Self =
         Self { member_ref: RecordedMember::Nobody, learner: false, volume: Volume::None };
 }
 
 impl MemberState {
-    pub const NONE: Self =
+    pub(crate) const NONE: Self =
         Self { role: Role::None, published: Published::Nothing, data: Data::Never };
 }
 
 impl World {
     /// Returns the initial state: an EtcdCluster of this size, and no other objects.
     #[must_use]
-    pub fn new(size: u8, left: RemainingEditsAndFaults) -> Self {
+    pub(crate) fn new(size: u8, left: RemainingEditsAndFaults) -> Self {
         let nothing = KubeObjectsAtOrdinal {
             pod: Pod::None,
             template: Template::Good,
@@ -235,7 +235,7 @@ impl World {
         }
     }
 
-    pub fn successor_if_enabled(
+    pub(crate) fn successor_if_enabled(
         &self,
         is_enabled: bool,
         change: impl FnOnce(&mut Self),
@@ -248,19 +248,19 @@ impl World {
     }
 
     #[must_use]
-    pub fn cached_kube_state(&self) -> &KubeObjectsState {
+    pub(crate) fn cached_kube_state(&self) -> &KubeObjectsState {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 
     /// Whether the operator's cache and the API server have the same pod at ordinal `slot` (or both have none).
     #[must_use]
-    pub fn is_cached_pod_current(&self, slot: usize) -> bool {
+    pub(crate) fn is_cached_pod_current(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_pod[slot])
     }
 
     /// Whether the operator's cache and the API server have the same PVC at ordinal `slot` (or both have none).
     #[must_use]
-    pub fn is_cached_claim_current(&self, slot: usize) -> bool {
+    pub(crate) fn is_cached_claim_current(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_claim[slot])
     }
 }

@@ -8,6 +8,7 @@
 //! [`execute`], [`report`], and [`controller`], which runs them in sequence.
 
 pub mod agent;
+#[allow(unreachable_pub, reason = "the derive of KubeSchema copies each struct into a function")]
 pub mod api;
 pub mod backend;
 pub mod backup;

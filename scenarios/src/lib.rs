@@ -17,7 +17,7 @@ mod manifest;
 pub mod report;
 pub mod runner;
 pub mod scenario;
-pub mod stop_signal;
+mod stop_signal;
 pub mod worlds;
 
 pub use worlds::sim;

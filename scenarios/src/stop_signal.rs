@@ -32,7 +32,7 @@ const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 static FIRST_RECEIVED_SIGNAL: AtomicU8 = AtomicU8::new(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StopSignal {
+pub(crate) enum StopSignal {
     Interrupt = 2,
     Terminate = 15,
 }
@@ -44,7 +44,7 @@ impl StopSignal {
 
     /// Returns the exit code that a shell reports for a process killed by this signal.
     #[must_use]
-    pub fn exit_code(self) -> u8 {
+    pub(crate) fn exit_code(self) -> u8 {
         SIGNAL_EXIT_CODE_OFFSET + self as u8
     }
 }
@@ -59,7 +59,7 @@ impl fmt::Display for StopSignal {
 }
 
 #[must_use]
-pub fn received_stop_signal() -> Option<StopSignal> {
+pub(crate) fn received_stop_signal() -> Option<StopSignal> {
     StopSignal::from_number(FIRST_RECEIVED_SIGNAL.load(Ordering::Relaxed).into())
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn record_stop_signal(signal: StopSignal) {
 /// # Errors
 ///
 /// Fails if the handlers cannot be installed. Signals then keep their default action.
-pub fn install_stop_signal_handlers() -> io::Result<()> {
+pub(crate) fn install_stop_signal_handlers() -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_io().build()?;
     let inside = runtime.enter();
     let interrupt = signal(SignalKind::interrupt())?;

@@ -2,6 +2,7 @@
 //!
 //! Alone in its file, so that nothing has run before it.
 
+#[allow(unreachable_pub)]
 #[path = "operator/stage/mod.rs"]
 mod stage;
 

@@ -5,9 +5,9 @@ use std::{fs, path::PathBuf, process::Command};
 use serde_json::Value;
 use tempfile::TempDir;
 
-pub struct Folder(TempDir);
+pub(crate) struct Folder(TempDir);
 
-pub struct Output {
+pub(crate) struct Output {
     pub code: Option<i32>,
     pub stdout: String,
     /// Standard output, followed by standard error.
@@ -15,22 +15,22 @@ pub struct Output {
 }
 
 impl Folder {
-    pub fn with(files: &[(&str, &str)]) -> Self {
+    pub(crate) fn with(files: &[(&str, &str)]) -> Self {
         let folder = Self(TempDir::new().expect("a folder"));
         files.iter().for_each(|(name, text)| fs::write(folder.path(name), text).expect("a file"));
         folder
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    pub fn read(&self, name: &str) -> String {
+    pub(crate) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).expect("a file that the program wrote")
     }
 
     /// `args` are separated by spaces.
-    pub fn run(&self, args: &str) -> Output {
+    pub(crate) fn run(&self, args: &str) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
         let output =
             command.current_dir(&self.0).args(args.split(' ')).output().expect("it starts");
@@ -42,7 +42,7 @@ impl Folder {
 
 impl Output {
     #[track_caller]
-    pub fn expect(&self, code: i32, parts: &[&str]) -> &Self {
+    pub(crate) fn expect(&self, code: i32, parts: &[&str]) -> &Self {
         assert_eq!(self.code, Some(code), "{}", self.text);
         for part in parts {
             assert!(self.text.contains(part), "no `{part}` in:\n{}", self.text);
@@ -50,7 +50,7 @@ impl Output {
         self
     }
 
-    pub fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).expect("a JSON document")
     }
 }

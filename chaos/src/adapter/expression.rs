@@ -77,7 +77,7 @@ fn check_nesting(text: &str) -> Result<(), String> {
 
 impl Expression {
     /// Evaluates the expression on the cluster resource `object`. Returns `None` on an error or a non-integer result.
-    pub fn eval_int(&self, object: &Value) -> Option<i64> {
+    pub(crate) fn eval_int(&self, object: &Value) -> Option<i64> {
         self.evaluate(&[("object", object)], "an integer", |value| match value {
             Cel::Int(number) => Some(*number),
             Cel::UInt(number) => i64::try_from(*number).ok(),
@@ -85,17 +85,17 @@ impl Expression {
         })
     }
 
-    pub fn eval_string(&self, object: &Value) -> Option<String> {
+    pub(crate) fn eval_string(&self, object: &Value) -> Option<String> {
         let text =
             |value: &Cel| if let Cel::String(it) = value { Some(it.to_string()) } else { None };
         self.evaluate(&[("object", object)], "a string", text)
     }
 
-    pub fn eval_bool(&self, object: &Value) -> Option<bool> {
+    pub(crate) fn eval_bool(&self, object: &Value) -> Option<bool> {
         self.eval_bool_with_variables(&[("object", object)])
     }
 
-    pub fn selects_pod(&self, pod: &Value, cluster_name: &str) -> bool {
+    pub(crate) fn selects_pod(&self, pod: &Value, cluster_name: &str) -> bool {
         self.eval_bool_with_variables(&[("pod", pod), ("name", &cluster_name.into())]) == Some(true)
     }
 

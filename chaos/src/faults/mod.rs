@@ -300,7 +300,7 @@ impl Fault {
     }
 
     #[must_use]
-    pub fn impairs_operator(&self) -> bool {
+    pub(crate) fn impairs_operator(&self) -> bool {
         self.duration().is_some()
             && matches!(self.definition.place, FaultLocation::Operator | FaultLocation::ApiServer)
     }

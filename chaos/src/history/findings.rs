@@ -32,7 +32,7 @@ impl HistoryCheckFindings {
     /// Returns all violations, plus one violation for each check that reached no decision. This way a caller cannot
     /// mistake an undecided check for a pass.
     #[must_use]
-    pub fn into_violations(self) -> Vec<Violation> {
+    pub(crate) fn into_violations(self) -> Vec<Violation> {
         let undecided = self.undecided.iter().map(|check| Violation {
             invariant: UNDECIDED_CHECK_INVARIANT_NAME,
             at: check.at,

@@ -15,7 +15,7 @@ const RULE_NAME: &str = "no acknowledged write is lost";
 /// Returns a violation for each read that missed an acknowledged write. For example, a write is acknowledged at
 /// revision 80, but a read at revision 90 returns an older value or no value.
 #[must_use]
-pub fn check(history: &History) -> Vec<Violation> {
+pub(crate) fn check(history: &History) -> Vec<Violation> {
     let mut written: BTreeMap<&str, BTreeMap<i64, &str>> = BTreeMap::new();
     for (put, revision) in history.acknowledged_puts() {
         written.entry(&put.key).or_default().insert(revision, &put.value);

@@ -7,12 +7,12 @@ pub mod export;
 mod findings;
 pub mod latency;
 pub mod linearizable;
-pub mod lost_write;
+pub(crate) mod lost_write;
 mod operation;
 pub mod read_back;
-pub mod real_time;
-pub mod revision_continuity;
-pub mod value_origin;
+pub(crate) mod real_time;
+pub(crate) mod revision_continuity;
+pub(crate) mod value_origin;
 pub mod watch_delivery;
 pub(crate) mod watch_order;
 
@@ -132,7 +132,7 @@ impl History {
 
     /// Returns the operations on all keys, both single-writer and shared.
     #[must_use]
-    pub fn operations(&self) -> Vec<Operation> {
+    pub(crate) fn operations(&self) -> Vec<Operation> {
         let puts = self.puts.iter().map(Operation::from);
         let reads = self.reads.iter().map(Operation::from);
         puts.chain(reads).chain(self.shared.iter().cloned()).collect()

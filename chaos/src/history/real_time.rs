@@ -24,7 +24,7 @@ struct CompletedOperation {
 /// Checks that revisions follow real-time order. If operation A ended before operation B began, B's revision must not
 /// be lower than A's. If B is a write, its revision must be higher. Returns a violation for each B that breaks this.
 #[must_use]
-pub fn check(history: &History) -> Vec<Violation> {
+pub(crate) fn check(history: &History) -> Vec<Violation> {
     let operations = completed_operations(history);
     let mut by_begin: Vec<&CompletedOperation> = operations.iter().collect();
     let mut by_end = by_begin.clone();

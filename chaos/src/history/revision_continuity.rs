@@ -11,7 +11,7 @@ const RULE_NAME: &str = "revisions keep rising after a restore";
 /// Returns a violation if the revision went backwards across a restore. No response may have a revision below
 /// [`History::after`], the revision that clients had seen before the restore.
 #[must_use]
-pub fn check(history: &History) -> Vec<Violation> {
+pub(crate) fn check(history: &History) -> Vec<Violation> {
     let operations = history.operations();
     let answers =
         operations.iter().filter_map(|it| Some((it.ended, &it.key, it.response.revision()?)));

@@ -14,7 +14,7 @@ const RULE_NAME: &str = "no value out of thin air";
 
 /// Returns a violation for each read that returned a value that no recorded write can explain.
 #[must_use]
-pub fn check(history: &History) -> Vec<Violation> {
+pub(crate) fn check(history: &History) -> Vec<Violation> {
     let written: BTreeMap<&str, &RecordedPut> =
         history.puts.iter().map(|put| (put.value.as_str(), put)).collect();
     let mut violations = Vec::new();

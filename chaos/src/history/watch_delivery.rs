@@ -72,7 +72,7 @@ pub fn is_watcher_behind(
 
 /// Returns a violation for the first write that the watcher has not received within [`WATCH_DELIVERY_TIMEOUT`].
 #[must_use]
-pub fn find_undelivered_write(
+pub(crate) fn find_undelivered_write(
     history: &History,
     received: &WritesReceivedByWatcher,
     now: Duration,

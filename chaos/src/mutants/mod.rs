@@ -14,7 +14,7 @@ pub mod extra_action;
 mod extra_action_rules;
 mod grpc;
 mod store;
-pub mod table;
+pub(crate) mod table;
 
 use std::sync::{Arc, LazyLock};
 
@@ -97,7 +97,7 @@ impl PlantedBug {
     }
 
     #[must_use]
-    pub fn find_by_name(name: &str) -> Option<&'static Self> {
+    pub(crate) fn find_by_name(name: &str) -> Option<&'static Self> {
         PLANTED_BUGS.iter().find(|bug| bug.name == name)
     }
 

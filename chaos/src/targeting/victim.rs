@@ -106,7 +106,7 @@ impl FaultTarget {
 
     /// Returns the first pod that the target selects in this observation, if any.
     #[must_use]
-    pub fn find_victim(self, observed: &Observation) -> Option<FaultVictim> {
+    pub(crate) fn find_victim(self, observed: &Observation) -> Option<FaultVictim> {
         self.ranked_victims(observed, 0).into_iter().next()
     }
 
@@ -156,19 +156,8 @@ impl FaultTarget {
         }
     }
 
-    /// Picks the two members at the ends of a network link to disrupt. Returns a member that matches `self`, with its
-    /// `peer` field set to a member that matches `peer_target`.
-    #[must_use]
-    pub fn find_victim_with_peer(
-        self,
-        peer_target: Self,
-        observed: &Observation,
-    ) -> Option<FaultVictim> {
-        self.choose_victim_pair(peer_target, observed, 0)
-    }
-
-    /// Like [`Self::find_victim_with_peer`], but uses the random number `tie_breaker` to pick among members that match
-    /// equally well.
+    /// Picks the two members at the ends of a network link: one that matches `self`, with a `peer` that matches
+    /// `peer_target`. The random number `tie_breaker` picks among equal members.
     #[must_use]
     pub fn choose_victim_pair(
         self,
@@ -323,7 +312,7 @@ mod tests {
     fn a_link_has_two_different_ends() {
         let observed = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
         let ends = |one: FaultTarget, other| {
-            Some(one.find_victim_with_peer(other, &observed)?.to_string())
+            Some(one.choose_victim_pair(other, &observed, 0)?.to_string())
         };
         assert_eq!(ends(Follower, Follower).as_deref(), Some("demo-1 and demo-2"));
         assert_eq!(ends(Follower, Ordinal(1)).as_deref(), Some("demo-2 and demo-1"));

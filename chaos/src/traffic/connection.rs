@@ -10,7 +10,7 @@ use super::Connector;
 /// The timeout of one operation. Longer than an election, shorter than etcd's own 7 s request timeout.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub const RETRY_DELAY: Duration = Duration::from_millis(200);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// An etcd client connection that is opened on demand.
 pub struct Connection {

@@ -29,7 +29,8 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-pub use connection::{Connection, REQUEST_TIMEOUT, RETRY_DELAY};
+pub(crate) use connection::RETRY_DELAY;
+pub use connection::{Connection, REQUEST_TIMEOUT};
 pub use member_watcher::{MEMBER_WATCH_RULE, MemberWatchFindings, MemberWatcher};
 pub use request_mix::AllowedKeyRemovalMethods;
 pub(crate) use rng::SplitMix64;

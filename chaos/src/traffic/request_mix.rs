@@ -19,7 +19,7 @@ pub struct AllowedKeyRemovalMethods {
 
 impl AllowedKeyRemovalMethods {
     /// Allows both deletes and lease revocation. This is the default workload.
-    pub const ALL: Self = Self { deletes: true, leases: true };
+    pub(crate) const ALL: Self = Self { deletes: true, leases: true };
 }
 
 #[derive(Clone, Copy)]

@@ -32,7 +32,7 @@ pub struct ActiveFault {
 type UndoStep = Arc<dyn Fn() -> BoxFuture<WorldResult> + Send + Sync>;
 
 impl ActiveFault {
-    pub fn new(
+    pub(crate) fn new(
         world: &Arc<dyn World>,
         (namespace, cluster): (&str, &str),
         victim: Option<&FaultVictim>,
@@ -83,7 +83,7 @@ impl ActiveFault {
         self.world.kubernetes().ok_or_else(|| unsupported_error(""))
     }
 
-    pub fn pods(&self) -> WorldResult<&SimPods> {
+    pub(crate) fn pods(&self) -> WorldResult<&SimPods> {
         self.world.pods().ok_or_else(|| unsupported_error(""))
     }
 
@@ -91,7 +91,7 @@ impl ActiveFault {
         self.world.pod_access().ok_or_else(|| unsupported_error(""))
     }
 
-    pub fn interceptor(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
+    pub(crate) fn interceptor(&self) -> WorldResult<&Arc<OperatorInterceptor>> {
         self.world.operator_interceptor()
     }
 }

@@ -95,17 +95,22 @@ impl OperatorInterceptor {
     }
 
     /// Kills the operator just before or after its `nth` call of this kind, counted from now.
-    pub fn schedule_operator_kill(&self, timing: OperatorKillTiming, nth: u32, call: OperatorCall) {
+    pub(crate) fn schedule_operator_kill(
+        &self,
+        timing: OperatorKillTiming,
+        nth: u32,
+        call: OperatorCall,
+    ) {
         self.state.lock().kills.push(ScheduledOperatorKill { timing, left: nth, call });
     }
 
-    pub fn cancel_operator_kills(&self) {
+    pub(crate) fn cancel_operator_kills(&self) {
         self.state.lock().kills.clear();
     }
 
     /// Adds a `rule` that decides whether to disturb each call to the API server. Its `bool` argument is true for every
     /// second call. Returns the rule's ID for [`OperatorInterceptor::remove_fault_rule`].
-    pub fn add_fault_rule(
+    pub(crate) fn add_fault_rule(
         &self,
         rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
         trace: Option<Trace>,
@@ -117,17 +122,17 @@ impl OperatorInterceptor {
         number
     }
 
-    pub fn remove_fault_rule(&self, rule_id: u64) {
+    pub(crate) fn remove_fault_rule(&self, rule_id: u64) {
         self.state.lock().rules.retain(|it| it.number != rule_id);
     }
 
     /// Pauses (`true`) or resumes (`false`) the operator's watches. Events held during a pause arrive on resume.
-    pub fn set_watches_paused(&self, paused: bool) {
+    pub(crate) fn set_watches_paused(&self, paused: bool) {
         self.silence.send_replace(paused);
     }
 
     /// Redirects the operator's watches and paginated lists to the API server `server`. `None` ends the redirection.
-    pub fn redirect_watches_and_paged_lists(&self, server: Option<String>) {
+    pub(crate) fn redirect_watches_and_paged_lists(&self, server: Option<String>) {
         self.state.lock().stale_server = server;
     }
 }
@@ -183,7 +188,7 @@ impl OutgoingCallInterceptor for OperatorInterceptor {
     }
 }
 
-pub const STALE_READ_COUNTER_NAME: &str = "the operator read what was true no more";
+pub(crate) const STALE_READ_COUNTER_NAME: &str = "the operator read what was true no more";
 
 /// Returns the key under which fuzzing reports count this kind of operator kill, for example "the operator died before
 /// a write".

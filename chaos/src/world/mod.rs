@@ -25,15 +25,15 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 pub use active_fault::ActiveFault;
 use async_trait::async_trait;
 use etcd_client::Client;
-pub use interceptor::{
-    OperatorInterceptor, STALE_READ_COUNTER_NAME, coverage_key_for_operator_kill, reject_call,
-};
+pub(crate) use interceptor::STALE_READ_COUNTER_NAME;
+pub use interceptor::{OperatorInterceptor, coverage_key_for_operator_kill, reject_call};
 use operator::tls::TlsClient;
 use simulator::{
     clock::Clock, determinism::Seed, etcd::StatusSnapshot, kubernetes::kubelet::NodePowerState,
     net::BoxFuture, s3::S3, world::World as Kubernetes,
 };
 
+pub(crate) use self::store_objects::BackupStoreFile;
 pub(crate) use self::volume::volume_error;
 pub use self::{
     ability::Ability,
@@ -43,7 +43,6 @@ pub use self::{
     pod_access::{BACKUP_BUCKET_NAME, PodAccess, S3_HOST, S3_PORT},
     pods::SimPods,
     store::BackupStoreFaults,
-    store_objects::{BackupStoreFile, read_all_files_in_memory_store},
     under_test::{ExternalOperatorProcess, OPERATOR_RESTART_DELAY, OperatorUnderTest},
     volume::{Volume, VolumeRollback},
 };

@@ -3,10 +3,9 @@
 
 use std::{io, sync::Arc};
 
-use bytes::Bytes;
 use simulator::{etcd::Disk, net::SimNet, runtime::SimRuntime, world::SimWorld};
 
-use super::{BackupStoreFaults, BackupStoreFile, PodAccess, pod_volumes::pod_volume_names};
+use super::{BackupStoreFaults, PodAccess, pod_volumes::pod_volume_names};
 use crate::targeting::FaultVictim;
 
 pub struct SimPods {
@@ -26,7 +25,7 @@ impl SimPods {
     }
 
     #[must_use]
-    pub fn disks_of_pod(&self, member: &FaultVictim) -> Vec<Disk> {
+    pub(crate) fn disks_of_pod(&self, member: &FaultVictim) -> Vec<Disk> {
         let volumes = pod_volume_names(&self.access.world, &member.pod);
         volumes.iter().filter_map(|volume| self.runtime.persistent_volume_disk(volume)).collect()
     }
@@ -34,20 +33,5 @@ impl SimPods {
     /// See [`PodAccess::start_s3`].
     pub async fn start_s3(&self) -> io::Result<()> {
         self.access.start_s3().await
-    }
-
-    /// See [`PodAccess::bucket_objects`].
-    pub fn bucket_objects(&self) -> Vec<(String, Bytes)> {
-        self.access.bucket_objects()
-    }
-
-    /// See [`PodAccess::take_volume_snapshots`].
-    pub fn take_volume_snapshots(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.access.take_volume_snapshots()
-    }
-
-    /// See [`PodAccess::list_backup_store_objects`].
-    pub fn list_backup_store_objects(&self) -> Vec<BackupStoreFile> {
-        self.access.list_backup_store_objects()
     }
 }

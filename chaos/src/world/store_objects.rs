@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{FutureExt, TryStreamExt};
+
 use jiff::Timestamp;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, memory::InMemory};
+
 use simulator::{kubernetes::api::resource::PERSISTENT_VOLUMES, s3::S3};
 
 use super::{PodAccess, Volume};
 
 /// A snapshot, manifest or log file in a backup store. Holds the content so that a removed file can be put back.
 #[derive(Clone)]
-pub struct BackupStoreFile {
+pub(crate) struct BackupStoreFile {
     pub key: String,
     content: Bytes,
     modified: Timestamp,
@@ -27,7 +27,7 @@ enum BackupObjectLocation {
 
 impl BackupStoreFile {
     /// Removes the object from its store, bypassing any active store fault.
-    pub fn remove(&self) {
+    pub(crate) fn remove(&self) {
         match &self.store {
             BackupObjectLocation::Volume(volume) => volume.remove_file(&self.key),
             BackupObjectLocation::Bucket(s3) => drop(s3.bucket().remove(&self.key)),
@@ -50,7 +50,7 @@ impl BackupStoreFile {
 
 impl PodAccess {
     /// Returns every object in every backup store, oldest first.
-    pub fn list_backup_store_objects(&self) -> Vec<BackupStoreFile> {
+    pub(crate) fn list_backup_store_objects(&self) -> Vec<BackupStoreFile> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
             let modified = self.s3.bucket().last_modified(&key)?;
             let store = BackupObjectLocation::Bucket(self.s3.clone());
@@ -73,15 +73,6 @@ fn backup_objects_on_volume(volume: Arc<dyn Volume>) -> impl Iterator<Item = Bac
         let store = BackupObjectLocation::Volume(Arc::clone(&volume));
         Some(BackupStoreFile { key, content, modified, store })
     })
-}
-
-/// Returns the metadata and content of every file in `files`. Not async, because an in-memory store never blocks.
-pub fn read_all_files_in_memory_store(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
-    let read = files.list(None).and_then(async |file| {
-        let content = files.get(&file.location).await?.bytes().await?;
-        Ok((file, content))
-    });
-    read.try_collect().now_or_never().and_then(Result::ok).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -118,8 +109,8 @@ mod tests {
             let pods = SimPods::new(&sim, simulation.net.clone());
             pods.start_s3().await.unwrap();
             assert_eq!(request(&pods, "PUT", "{}").await, "200");
-            assert_eq!(pods.bucket_objects(), [("a.json".to_owned(), Bytes::from("{}"))]);
-            let object = pods.list_backup_store_objects().remove(0);
+            assert_eq!(pods.access.bucket_objects(), [("a.json".to_owned(), Bytes::from("{}"))]);
+            let object = pods.access.list_backup_store_objects().remove(0);
             object.remove();
             assert_eq!(request(&pods, "GET", "").await, "404");
             object.restore_if_absent();

@@ -14,13 +14,14 @@ mod schema;
 mod write;
 
 pub use crate::schema::{
-    AUTH_BUCKET, AUTH_ENABLED_KEY, CLUSTER_BUCKET, CLUSTER_VERSION_KEY, DatabaseMetadata,
-    FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET,
-    PutOrDeleteEvent, Revision, SCHEDULED_COMPACTION_KEY,
+    AUTH_BUCKET, AUTH_ENABLED_KEY, DatabaseMetadata, FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue,
+    LEASE_BUCKET, Lease, META_BUCKET, PutOrDeleteEvent, Revision, SCHEDULED_COMPACTION_KEY,
 };
+
 pub use hash::{HashKvResult, KeyHasher, hash_kv};
 pub use pages::{ReadError, Row};
-pub use read::{Bucket, Database, RowCursor};
+pub use read::{Database, RowCursor};
+
 pub use rewrite::{
     ChangeToReplay, DatabaseRewriteError, DatabaseRewriteOutcome, FALLBACK_REVISION_BUMP,
     ReplayStreamFactory, RewriteOptions, rewrite, rewrite_and_replay_later_writes,

@@ -31,7 +31,7 @@ pub struct Database {
 
 /// A top-level bbolt bucket.
 #[derive(Clone, Debug)]
-pub struct Bucket {
+pub(crate) struct Bucket {
     pub name: Bytes,
     page: u64,
     /// The bucket's content, if the bucket is small enough for bbolt to store it inline instead of on its own pages.
@@ -61,12 +61,12 @@ impl Database {
 
     /// Returns the page size in bytes.
     #[must_use]
-    pub fn page_size(&self) -> u32 {
+    pub(crate) fn page_size(&self) -> u32 {
         self.root.page_size
     }
 
     /// Returns all buckets, sorted by name.
-    pub async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
+    pub(crate) async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
         let mut rows = self.cursor_from_root_page(self.read_page(self.root.page).await?);
         let mut found = Vec::new();
         while let Some((row, is_bucket)) = rows.next_row_with_bucket_flag().await? {
@@ -82,7 +82,7 @@ impl Database {
         Ok(found)
     }
 
-    pub async fn rows(&self, bucket: &Bucket) -> Result<RowCursor<'_>, ReadError> {
+    pub(crate) async fn rows(&self, bucket: &Bucket) -> Result<RowCursor<'_>, ReadError> {
         let page = match bucket.page {
             0 => Page::new(0, bucket.inline.clone())?,
             page => self.read_page(page).await?,

@@ -14,9 +14,9 @@ pub const AUTH_BUCKET: &str = "auth";
 
 pub const SCHEDULED_COMPACTION_KEY: &str = "scheduledCompactRev";
 pub const FINISHED_COMPACTION_KEY: &str = "finishedCompactRev";
-pub const CLUSTER_BUCKET: &str = "cluster";
+pub(crate) const CLUSTER_BUCKET: &str = "cluster";
 /// Key in the `cluster` bucket for the cluster version, which is the lowest minor release among the members.
-pub const CLUSTER_VERSION_KEY: &str = "clusterVersion";
+pub(crate) const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 
 pub const AUTH_ENABLED_KEY: &str = "authEnabled";
 

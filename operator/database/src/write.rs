@@ -93,7 +93,7 @@ impl DatabaseWriter {
 
     /// Returns the size in bytes of the completed pages that have not been taken yet.
     #[must_use]
-    pub fn buffered_len(&self) -> usize {
+    pub(crate) fn buffered_len(&self) -> usize {
         self.ready.len()
     }
 

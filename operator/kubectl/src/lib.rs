@@ -93,7 +93,7 @@ pub struct Session {
 }
 
 impl Session {
-    pub async fn get_cluster(&self, name: &str) -> PluginResult<EtcdCluster> {
+    pub(crate) async fn get_cluster(&self, name: &str) -> PluginResult<EtcdCluster> {
         let found = find_by_name(&self.namespaced_api::<EtcdCluster>(), name).await;
         let found = found.map_err(map_kube_error(format!("read EtcdCluster {name}")))?;
         let Some(cluster) = found else { return Err(self.missing_cluster_error(name).await) };
@@ -119,7 +119,7 @@ impl Session {
     }
 
     /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
-    pub async fn annotate(
+    pub(crate) async fn annotate(
         &self,
         name: &str,
         annotation: &str,

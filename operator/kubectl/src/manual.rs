@@ -61,7 +61,7 @@ pub fn with_absolute_links(section: &str) -> String {
 
 /// Whether a runbook has a section for `name`, which is a condition reason or an alert name.
 #[must_use]
-pub fn has_section(name: &str) -> bool {
+pub(crate) fn has_section(name: &str) -> bool {
     runbook_sections().any(|text| parse_reason_and_alert_names(text).any(|it| it == name))
 }
 

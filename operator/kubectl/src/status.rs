@@ -22,7 +22,7 @@ const MAX_WARNING_EVENTS: usize = 5;
 
 /// Returns the conditions that need attention, most severe first and without duplicate messages.
 #[must_use]
-pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
+pub(crate) fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
     let mut found: Vec<&Condition> = Vec::new();
     let order = |it: &&Condition| match it.type_.as_str() {
         PROGRESSING => 2,

@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[derive(Debug, thiserror::Error)]
-pub enum BackupError {
+pub(crate) enum BackupError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.

@@ -30,7 +30,7 @@ pub(super) const MAX_LISTED_BACKUPS: usize = 5;
 
 /// An error while listing the backups in a store or reading a manifest.
 #[derive(Debug, thiserror::Error)]
-pub enum CatalogError {
+pub(crate) enum CatalogError {
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
     #[error(
@@ -53,7 +53,7 @@ pub enum CatalogError {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct StoredBackup {
+pub(crate) struct StoredBackup {
     pub manifest: BackupManifest,
     pub(super) file: Path,
 }

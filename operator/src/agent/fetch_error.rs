@@ -25,7 +25,7 @@ use crate::{
 };
 
 #[derive(Debug, thiserror::Error)]
-pub enum BackupFetchError {
+pub(crate) enum BackupFetchError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
@@ -229,7 +229,7 @@ pub(super) fn describe_restore_target(target: RestoreTarget) -> String {
 
 /// The latest state cannot be restored, because a snapshot or log file is missing from the store.
 #[derive(Debug, thiserror::Error)]
-pub struct LatestStateNotRestorableError {
+pub(crate) struct LatestStateNotRestorableError {
     pub(super) gap: RevisionGap,
     /// The name of the backup whose snapshot file is missing, although its manifest is in the store.
     pub(super) backup: Option<String>,
@@ -259,7 +259,7 @@ impl fmt::Display for LatestStateNotRestorableError {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum RawSnapshotError {
+pub(crate) enum RawSnapshotError {
     #[error(
         "file {file} was not found in the store{}. Check the path in spec.bootstrap.restore.file",
         describe_files_found_instead(.nearby)

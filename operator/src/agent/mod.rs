@@ -51,19 +51,19 @@ pub use http_server::{
 };
 pub use manifest::ClusterPathInStore;
 pub use mounted_dir::open_directory;
-pub use protocol::{
+pub(crate) use protocol::{
     AgentOutcome, BackupManifest, COPIED_DATA_DIR_NAME, EXIT_CODE_NEEDS_FULL_BACKUP,
-    EXIT_NEEDS_NEW_POD, KEYS_MOUNT, LATEST_BACKUP, MISSING_DECRYPTION_KEY_MESSAGE, SNAPSHOT_FILE,
-    STAGING_DIR, STORE_MOUNT,
+    EXIT_NEEDS_NEW_POD, LATEST_BACKUP, SNAPSHOT_FILE,
 };
 pub(crate) use protocol::{
     AgentSuccessMessage, CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR,
     LAST_ARCHIVED_REVISION_METRIC, LATEST_RESTORE_TARGET, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE,
     TLS_SERVER_NAME_ENV_VAR,
 };
+pub use protocol::{KEYS_MOUNT, MISSING_DECRYPTION_KEY_MESSAGE, STAGING_DIR, STORE_MOUNT};
 pub use proxy::{InvalidProxyUrlError, proxy_variables};
-pub use retention::{RetainedBackupTimes, times_of_backups_to_keep};
-pub use store::StoreError;
+pub(crate) use retention::times_of_backups_to_keep;
+pub(crate) use store::StoreError;
 
 use crate::{
     api::{Keep, Store, restore_target::RestoreTarget},
@@ -271,9 +271,6 @@ pub struct FetchJob {
 /// A function that opens a mounted directory as an object store.
 pub type DirectoryOpener = dyn Fn(&str) -> object_store::Result<Arc<dyn ObjectStore>> + Send + Sync;
 
-/// Compatibility alias for [`AgentContext`].
-pub type Outside = AgentContext;
-
 /// An agent's access to its environment: etcd, HTTP, the file system and the clock. The simulator substitutes its own.
 #[derive(Clone)]
 pub struct AgentContext {
@@ -297,7 +294,7 @@ pub type ShutdownSignal = Shared<BoxFuture<'static, ()>>;
 
 /// An error from any agent subcommand.
 #[derive(Debug, thiserror::Error)]
-pub enum AgentError {
+pub(crate) enum AgentError {
     /// Taking a full backup failed.
     #[error(transparent)]
     Backup(#[from] backup_error::BackupError),
@@ -348,11 +345,6 @@ impl AgentContext {
 type AgentResult = Result<Option<AgentSuccessMessage>, AgentError>;
 
 impl AgentCommand {
-    /// Runs the agent to completion. The log archiver has no result, and returns `None` when it is stopped.
-    pub async fn run(&self, context: &AgentContext) -> Result<Option<AgentOutcome>, AgentError> {
-        Ok(self.run_boxed(context).await?.map(|it| it.done))
-    }
-
     /// Runs the subcommand. The future is boxed so that its code is compiled only in this crate, not in every caller.
     #[inline(never)]
     fn run_boxed<'a>(&'a self, context: &'a AgentContext) -> BoxFuture<'a, AgentResult> {

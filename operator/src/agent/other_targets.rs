@@ -6,7 +6,7 @@ use super::{BackupManifest, catalog::StoredBackup};
 use crate::api::restore_target::RestoreTarget;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NearestRestorableRevisions {
+pub(crate) struct NearestRestorableRevisions {
     pub(super) before: Option<i64>,
     pub(super) after: Option<i64>,
     /// Whether a quorum recovery may have reused the target revision or the nearest ones.

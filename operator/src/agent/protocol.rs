@@ -29,13 +29,13 @@ pub const STAGING_DIR: &str = "/staging";
 pub const STORE_MOUNT: &str = "/backups";
 /// The mount path of the Secret that holds the `age` secret keys.
 pub const KEYS_MOUNT: &str = "/keys";
-pub const SNAPSHOT_FILE: &str = "snapshot.db";
-pub const COPIED_DATA_DIR_NAME: &str = "copied";
-pub const EXIT_CODE_NEEDS_FULL_BACKUP: u8 = 3;
+pub(crate) const SNAPSHOT_FILE: &str = "snapshot.db";
+pub(crate) const COPIED_DATA_DIR_NAME: &str = "copied";
+pub(crate) const EXIT_CODE_NEEDS_FULL_BACKUP: u8 = 3;
 /// Exit code that asks the operator to recreate the agent's pod. A container restart cannot fix a missing or outdated
 /// cloud identity, because the identity is injected only when a pod is created.
-pub const EXIT_NEEDS_NEW_POD: u8 = 4;
-pub const LATEST_BACKUP: &str = "latest";
+pub(crate) const EXIT_NEEDS_NEW_POD: u8 = 4;
+pub(crate) const LATEST_BACKUP: &str = "latest";
 /// In a restore request, selects the newest revision in the backup store. The `@` avoids clashes with EtcdBackup names.
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
@@ -53,7 +53,7 @@ pub(crate) const CLIENT_KEY_ENV_VAR: &str = "ETCD_KEY";
 /// The metadata of a backup, stored as JSON next to its snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct BackupManifest {
+pub(crate) struct BackupManifest {
     pub format: u32,
     pub name: String,
     /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
@@ -95,7 +95,7 @@ pub struct BackupManifest {
 /// The result that a successful agent reports to the operator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct AgentOutcome {
+pub(crate) struct AgentOutcome {
     /// The manifest of the backup that was taken or fetched.
     pub backup: BackupManifest,
     /// The names of the backups that the retention policy deleted.

@@ -8,7 +8,7 @@ use jiff::{Timestamp, civil::ISOWeekDate, tz::TimeZone};
 
 use crate::api::Keep;
 
-pub type RetainedBackupTimes = BTreeSet<Timestamp>;
+pub(crate) type RetainedBackupTimes = BTreeSet<Timestamp>;
 
 /// Returns the times of the backups to keep:
 /// - the `rule.last` newest backups (at least one),
@@ -17,7 +17,10 @@ pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 ///
 /// Days and weeks are in UTC. Those without a backup are not counted.
 #[must_use]
-pub fn times_of_backups_to_keep(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
+pub(crate) fn times_of_backups_to_keep(
+    times: &BTreeSet<Timestamp>,
+    rule: &Keep,
+) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
     let utc_date = |time: Timestamp| time.to_zoned(TimeZone::UTC).date();
     let days = last_backup_time_per_period(times, rule.daily, utc_date);

@@ -36,7 +36,7 @@ const MAX_CONCURRENT_PARTS: usize = 3;
 
 /// An error while downloading a snapshot or verifying its checksum.
 #[derive(Debug, thiserror::Error)]
-pub enum SnapshotError {
+pub(crate) enum SnapshotError {
     /// The member rejected the request, or the stream broke.
     #[error("etcd rejected the request or the transfer was interrupted")]
     Member(#[source] Box<etcd_client::Error>),

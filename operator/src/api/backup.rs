@@ -221,6 +221,6 @@ impl BackupPhase {
 
 /// The CustomResourceDefinition of [`EtcdBackup`].
 #[must_use]
-pub fn backup_crd() -> CustomResourceDefinition {
+pub(crate) fn backup_crd() -> CustomResourceDefinition {
     prepare_crd_for_installation(EtcdBackup::crd())
 }

@@ -91,13 +91,13 @@ impl Default for Restore {
 
 impl Restore {
     #[must_use]
-    pub fn is_unset(&self) -> bool {
+    pub(crate) fn is_unset(&self) -> bool {
         *self == Self::default()
     }
 
     /// Returns a restore from the EtcdBackup `name` in the same namespace.
     #[must_use]
-    pub fn from_backup(name: &str) -> Self {
+    pub(crate) fn from_backup(name: &str) -> Self {
         Self { backup_ref: Some(BackupReference { name: name.to_owned() }), ..Self::default() }
     }
 
@@ -105,7 +105,7 @@ impl Restore {
     ///
     /// # Errors
     /// Returns a user-facing message if `to` is neither a revision nor a time.
-    pub fn parse_restore_target(&self) -> Result<Option<RestoreTarget>, String> {
+    pub(crate) fn parse_restore_target(&self) -> Result<Option<RestoreTarget>, String> {
         let Some(to) = &self.to else { return Ok(None) };
         let text = to.as_str().map_or_else(|| to.to_string(), str::to_owned);
         let target = text.parse::<RestoreTarget>().map(Some);

@@ -26,7 +26,7 @@ use super::{
 use crate::k8s::spec_filter::OversizedSpec;
 
 /// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
-pub const MAX_CLUSTER_SIZE: u32 = 9;
+pub(crate) const MAX_CLUSTER_SIZE: u32 = 9;
 
 /// The EtcdCluster annotation that stops the operator from changing the cluster's members.
 pub const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
@@ -253,7 +253,7 @@ impl EtcdCluster {
 /// A fingerprint of an EtcdCluster's desired state. It changes when the spec is edited, or when the cluster is paused,
 /// resumed, deleted or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct DesiredStateFingerprint {
+pub(crate) struct DesiredStateFingerprint {
     pub uid: Option<String>,
     pub generation: Option<i64>,
     /// Whether the cluster has a deletion timestamp.
@@ -263,7 +263,7 @@ pub struct DesiredStateFingerprint {
 
 impl DesiredStateFingerprint {
     #[must_use]
-    pub fn from_cluster(cluster: &EtcdCluster) -> Self {
+    pub(crate) fn from_cluster(cluster: &EtcdCluster) -> Self {
         let metadata = &cluster.metadata;
         Self {
             uid: metadata.uid.clone(),

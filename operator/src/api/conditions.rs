@@ -12,7 +12,7 @@ pub const DEGRADED: &str = "Degraded";
 /// Condition type: the latest backup is recent enough. Set only on clusters that schedule backups.
 pub const BACKED_UP: &str = "BackedUp";
 /// Condition type: the members' server certificates match the spec and have not expired. Set only on clusters with TLS.
-pub const CERTIFICATES_VALID: &str = "CertificatesValid";
+pub(crate) const CERTIFICATES_VALID: &str = "CertificatesValid";
 /// Condition type: quorum survives the failure of any one node or zone. Set only on clusters of three or more members.
 pub const MEMBERS_SPREAD: &str = "MembersSpread";
 /// Condition type: the external members have bootstrapped a second cluster. Absent unless that is suspected or confirmed.

@@ -28,7 +28,7 @@ pub struct JoinStatus {
 impl JoinStatus {
     /// Whether every field has its default value.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }

@@ -39,7 +39,7 @@ pub struct MaintenanceWindow {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidWindow {
+pub(crate) enum InvalidWindow {
     #[error(
         "schedule is {0:?}: use a five-field cron expression, such as `0 2 * * 6` (Saturdays \
          at 02:00)"

@@ -48,36 +48,35 @@ use kube::{CustomResourceExt, ResourceExt};
 use serde_json::Value;
 
 pub(crate) use backup::REQUESTED_AT_ANNOTATION;
+pub(crate) use backup::backup_crd;
 pub use backup::{
     BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
-    backup_crd,
 };
 pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
 pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
-pub use cluster::{
-    DesiredStateFingerprint, EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE,
-    PAUSED_ANNOTATION,
-};
-pub use conditions::{
-    AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, MEMBERS_SPREAD, PROGRESSING, READY,
-};
+pub(crate) use cluster::{DesiredStateFingerprint, MAX_CLUSTER_SIZE};
+pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, PAUSED_ANNOTATION};
+pub(crate) use conditions::CERTIFICATES_VALID;
+pub use conditions::{AVAILABLE, BACKED_UP, DEGRADED, MEMBERS_SPREAD, PROGRESSING, READY};
 pub(crate) use conditions::{
     BOOTSTRAP_SOURCE_PENDING, REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT,
     REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
     SPLIT_BRAIN,
 };
 pub use defragmentation::Defragmentation;
+pub use encryption::Encryption;
+pub(crate) use encryption::InvalidRecipients;
 pub(crate) use encryption::{
     ENCRYPTED_SUFFIX, EncryptionRecipient, SECRET_KEY_PREFIX, contains_age_secret_key,
     parse_recipients,
 };
-pub use encryption::{Encryption, InvalidRecipients};
 pub(crate) use flags::{extra_wal_disk_bytes, render_flags, repeated_flag_errors};
 pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
-pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
+pub use maintenance::{Maintenance, MaintenanceWindow};
+
 pub use network_policy::NetworkPolicyOptions;
 pub(crate) use options::MAX_ELECTION_TIMEOUT_MS;
 pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
@@ -89,15 +88,16 @@ pub use status::{
 };
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
-    AzureStore, GcsStore, S3Store, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR,
-    STORE_PROXY_ENV_VAR, STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping, SecretReference,
-    ServerSideEncryption, Store, VolumeStore,
+    AzureStore, GcsStore, S3Store, SecretReference, ServerSideEncryption, Store, VolumeStore,
+};
+pub(crate) use store::{
+    STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, STORE_PROXY_ENV_VAR,
+    STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping,
 };
 pub use tenant_policy::TenantPolicy;
 pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
-pub use user::{
-    Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, MAX_USERS_PER_CLUSTER, user_crd,
-};
+pub use user::{Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission};
+pub(crate) use user::{MAX_USERS_PER_CLUSTER, user_crd};
 pub(crate) use user_metadata::{VELERO_EXCLUDE_LABEL, VELERO_RESTORE_LABEL};
 pub(crate) use workload_identity::google_token_audiences;
 

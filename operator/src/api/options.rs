@@ -103,26 +103,26 @@ pub enum LogLevel {
 impl EtcdOptions {
     /// Returns the configured heartbeat interval in milliseconds. If unset, returns etcd's default of 100.
     #[must_use]
-    pub fn effective_heartbeat_ms(&self) -> i64 {
+    pub(crate) fn effective_heartbeat_ms(&self) -> i64 {
         self.heartbeat_interval_ms.unwrap_or(100)
     }
 
     /// Returns the configured election timeout in milliseconds. If unset, returns etcd's default of 1000.
     #[must_use]
-    pub fn effective_election_timeout_ms(&self) -> i64 {
+    pub(crate) fn effective_election_timeout_ms(&self) -> i64 {
         self.election_timeout_ms.unwrap_or(1000)
     }
 
     /// Returns the configured database quota in bytes. If unset, returns etcd's default of 2 GiB.
     #[must_use]
-    pub fn effective_quota_bytes(&self) -> i64 {
+    pub(crate) fn effective_quota_bytes(&self) -> i64 {
         self.quota_backend_bytes.unwrap_or(2 << 30)
     }
 
     /// Returns the options that are set, as key-value pairs for etcd's configuration file. Omits the options whose key
     /// differs between etcd versions; [`member_config`](crate::resources::member_config) adds those.
     #[must_use]
-    pub fn config_file_entries(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn config_file_entries(&self) -> Vec<(&'static str, String)> {
         let number = |value: Option<i64>| value.map(|value| value.to_string());
         // etcd 3.5 has no default compaction mode when it reads a configuration file: without one, it fails to start or
         // keeps all history.

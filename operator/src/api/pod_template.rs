@@ -96,12 +96,12 @@ pub struct PodMetadata {
 
 impl PodMetadata {
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.annotations.is_empty()
     }
 
     #[must_use]
-    pub fn first_reserved_key(&self) -> Option<&str> {
+    pub(crate) fn first_reserved_key(&self) -> Option<&str> {
         let is_ours = |key: &str| key.starts_with(OPERATOR_METADATA_KEY_PREFIX);
         let mut labels = self.labels.keys();
         let label = labels.find(|key| is_ours(key) || RESERVED_LABELS.contains(&key.as_str()));

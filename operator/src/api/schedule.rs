@@ -82,7 +82,7 @@ impl Schedule {
     }
 
     #[must_use]
-    pub fn last_at_or_before(&self, time: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn last_at_or_before(&self, time: Timestamp) -> Option<Timestamp> {
         let found =
             self.cron_if_it_ever_fires()?.find_previous_occurrence(&to_chrono(time)?, true).ok()?;
         Timestamp::from_second(found.timestamp()).ok()

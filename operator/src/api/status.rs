@@ -193,7 +193,7 @@ impl EtcdClusterStatus {
 
     /// Clears all fields that the first operator release did not have, so that the status fits that release's CRD.
     #[must_use]
-    pub fn pruned_for_oldest_crd(self) -> Self {
+    pub(crate) fn pruned_for_oldest_crd(self) -> Self {
         let members = self.members.into_iter().map(|it| MemberStatus {
             endpoints: Vec::new(),
             began_again: false,

@@ -89,7 +89,7 @@ pub enum ServerSideEncryption {
 impl ServerSideEncryption {
     /// Returns the value of the `x-amz-server-side-encryption` header.
     #[must_use]
-    pub const fn header_value(self) -> &'static str {
+    pub(crate) const fn header_value(self) -> &'static str {
         match self {
             Self::Aes256 => "AES256",
             Self::Kms => "aws:kms",
@@ -185,7 +185,7 @@ pub struct SecretReference {
 
 impl SecretReference {
     #[must_use]
-    pub fn is_none(&self) -> bool {
+    pub(crate) fn is_none(&self) -> bool {
         self.name.is_empty()
     }
 }
@@ -193,7 +193,7 @@ impl SecretReference {
 impl Store {
     /// Returns the folder within the bucket or volume that holds all backups.
     #[must_use]
-    pub fn prefix(&self) -> &str {
+    pub(crate) fn prefix(&self) -> &str {
         let prefixes = [
             self.s3.as_ref().and_then(|it| it.prefix.as_deref()),
             self.gcs.as_ref().and_then(|it| it.prefix.as_deref()),
@@ -205,7 +205,7 @@ impl Store {
 
     /// Returns the name of the credentials Secret and the keys to read from it.
     #[must_use]
-    pub fn credentials(&self) -> Option<(&str, &'static [SecretKeyMapping])> {
+    pub(crate) fn credentials(&self) -> Option<(&str, &'static [SecretKeyMapping])> {
         let s3 = self.s3.as_ref().map(|it| (&it.credentials_secret_ref, S3_CREDENTIALS));
         let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS_CREDENTIALS));
         let azure =
@@ -217,7 +217,7 @@ impl Store {
 
     /// Returns the ServiceAccount for workload identity, if one is configured.
     #[must_use]
-    pub fn service_account_name(&self) -> Option<&str> {
+    pub(crate) fn service_account_name(&self) -> Option<&str> {
         let s3 = self.s3.as_ref().and_then(|it| it.service_account_name.as_deref());
         let gcs = self.gcs.as_ref().and_then(|it| it.service_account_name.as_deref());
         let azure = self.azure.as_ref().and_then(|it| it.service_account_name.as_deref());
@@ -226,7 +226,7 @@ impl Store {
 
     /// Whether both stores refer to the same location, ignoring credentials and upload settings.
     #[must_use]
-    pub fn is_same_location(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_location(&self, other: &Self) -> bool {
         let location = |store: &Self| {
             let mut location = store.clone();
             if let Some(s3) = &mut location.s3 {
@@ -251,7 +251,7 @@ impl Store {
 
     /// Returns the display URL of an object in the store, such as `s3://BUCKET/PATH`.
     #[must_use]
-    pub fn url(&self, path: &str) -> String {
+    pub(crate) fn url(&self, path: &str) -> String {
         let location = match self {
             Self { s3: Some(it), .. } => format!("s3://{}", it.bucket),
             Self { gcs: Some(it), .. } => format!("gs://{}", it.bucket),
@@ -265,20 +265,20 @@ impl Store {
 
 /// The environment variable that holds the proxy URL for the backup store. It takes precedence over standard variables
 /// such as `HTTPS_PROXY`.
-pub const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
+pub(crate) const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
 
 /// The name of the entry that holds the CA bundle in the backup store's Secret. Backup and restore pods mount the
 /// bundle as a file, because it can be too large for an environment variable.
-pub const STORE_CA_BUNDLE_SECRET_ENTRY: &str = "ca.crt";
+pub(crate) const STORE_CA_BUNDLE_SECRET_ENTRY: &str = "ca.crt";
 /// The environment variable that gives backup and restore pods the path of the backup store's CA bundle.
-pub const STORE_CA_FILE_ENV_VAR: &str = "STORE_CA_FILE";
+pub(crate) const STORE_CA_FILE_ENV_VAR: &str = "STORE_CA_FILE";
 /// The environment variable that holds the path of a ServiceAccount token. Backup and restore pods use the token to
 /// authenticate to Google Cloud.
-pub const STORE_TOKEN_FILE_ENV_VAR: &str = "STORE_TOKEN_FILE";
+pub(crate) const STORE_TOKEN_FILE_ENV_VAR: &str = "STORE_TOKEN_FILE";
 
 /// Maps a key in the backup store's credentials Secret to an environment variable in backup and restore pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SecretKeyMapping {
+pub(crate) struct SecretKeyMapping {
     pub key: &'static str,
     /// The environment variable through which the backup or restore pod receives the Secret key's value.
     pub variable: &'static str,

@@ -20,7 +20,7 @@ use super::{
 };
 
 /// The maximum number of EtcdUsers of one cluster.
-pub const MAX_USERS_PER_CLUSTER: usize = 1000;
+pub(crate) const MAX_USERS_PER_CLUSTER: usize = 1000;
 
 /// Desired state of the user.
 #[derive(CustomResource, KubeSchema, Serialize, Clone, Debug, PartialEq)]
@@ -112,7 +112,7 @@ pub enum Access {
 impl Access {
     /// Returns the union of both access levels.
     #[must_use]
-    pub fn union(self, other: Self) -> Self {
+    pub(crate) fn union(self, other: Self) -> Self {
         if self == other { self } else { Self::ReadWrite }
     }
 }
@@ -138,6 +138,6 @@ pub struct EtcdUserStatus {
 
 /// The CustomResourceDefinition of [`EtcdUser`].
 #[must_use]
-pub fn user_crd() -> CustomResourceDefinition {
+pub(crate) fn user_crd() -> CustomResourceDefinition {
     prepare_crd_for_installation(EtcdUser::crd())
 }

@@ -11,7 +11,7 @@ pub struct EtcdVersion {
 }
 
 /// Maximum number of concurrent learners on etcd versions where the limit is configurable. etcd's default is 1.
-pub const MAX_LEARNERS: usize = 2;
+pub(crate) const MAX_LEARNERS: usize = 2;
 
 struct MinorRelease {
     minor: u16,
@@ -116,7 +116,7 @@ pub struct BuggyEtcdVersionError {
 
 impl VersionChangeError {
     #[must_use]
-    pub fn condition_reason(self) -> &'static str {
+    pub(crate) fn condition_reason(self) -> &'static str {
         match self {
             Self::Downgrade { .. } | Self::TooLateBack { .. } => "DowngradeRefused",
             Self::Skips { .. } | Self::TooEarly { .. } | Self::Faulty(_) => "UpgradePathRefused",
@@ -126,7 +126,7 @@ impl VersionChangeError {
 
 /// The newest and oldest etcd versions that a cluster's members last reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RunningVersionRange {
+pub(crate) struct RunningVersionRange {
     pub latest: EtcdVersion,
     /// The oldest version that any member runs. Its minor release determines etcd's cluster version.
     pub earliest: EtcdVersion,
@@ -136,13 +136,13 @@ impl RunningVersionRange {
     /// Whether every member runs a later minor release than `to`. If so, etcd must downgrade the databases before the
     /// members can run `to`.
     #[must_use]
-    pub fn is_minor_downgrade(self, to: EtcdVersion) -> bool {
+    pub(crate) fn is_minor_downgrade(self, to: EtcdVersion) -> bool {
         self.earliest.is_later_minor_than(to)
     }
 
     /// Checks that the cluster can move to version `to`. etcd upgrades and downgrades one minor release at a time (see
     /// "Upgrading etcd clusters" and "Downgrading etcd clusters" in its documentation).
-    pub fn check_version_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
+    pub(crate) fn check_version_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
         let Self { latest, earliest } = self;
         if [latest, earliest].contains(&to) {
             return Ok(());
@@ -178,7 +178,7 @@ pub struct ParseVersionError {
 /// Error for a backup from a newer etcd minor release than the one that would restore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("was made by etcd {made}, and etcd {reader} cannot read it")]
-pub struct BackupVersionTooNewError {
+pub(crate) struct BackupVersionTooNewError {
     /// The etcd version that created the backup.
     pub made: EtcdVersion,
     /// The etcd version that would restore the backup.
@@ -206,7 +206,7 @@ impl EtcdVersion {
     }
 
     #[must_use]
-    pub fn is_later_minor_than(self, other: Self) -> bool {
+    pub(crate) fn is_later_minor_than(self, other: Self) -> bool {
         (self.major, self.minor) > (other.major, other.minor)
     }
 
@@ -215,12 +215,6 @@ impl EtcdVersion {
     #[must_use]
     pub fn learner_limit(self) -> usize {
         if (self.major, self.minor) >= (3, 6) { MAX_LEARNERS } else { 1 }
-    }
-
-    /// Checks that a cluster can be upgraded or downgraded from this version to `to`. If its members run different
-    /// versions, use [`RunningVersionRange`] instead. The `_recovered` parameter has no effect.
-    pub fn check_change_to(self, to: Self, _recovered: bool) -> Result<(), VersionChangeError> {
-        RunningVersionRange { latest: self, earliest: self }.check_version_change_to(to)
     }
 
     fn minor_release_info(self) -> Option<&'static MinorRelease> {
@@ -237,7 +231,7 @@ impl EtcdVersion {
     }
 
     /// Checks that this version has no known bug that can lose members or data.
-    pub fn check_known_bugs(self) -> Result<(), BuggyEtcdVersionError> {
+    pub(crate) fn check_known_bugs(self) -> Result<(), BuggyEtcdVersionError> {
         let faulty = self.minor_release_info().filter(|release| self.patch < release.least);
         let Some(release) = faulty else { return Ok(()) };
         let least = Self { patch: release.least, ..self };
@@ -247,21 +241,21 @@ impl EtcdVersion {
     /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The
     /// vulnerability lets a user watch keys without permission to read them.
     #[must_use]
-    pub fn version_fixing_watch_vulnerability(self) -> Option<Self> {
+    pub(crate) fn version_fixing_watch_vulnerability(self) -> Option<Self> {
         let patch = self.minor_release_info()?.watch_leak_fix;
         (self.patch < patch).then_some(Self { patch, ..self })
     }
 
     /// Whether this version has feature gates (3.6 and later). Earlier versions use `experimental-*` flags instead.
     #[must_use]
-    pub fn has_feature_gates(self) -> bool {
+    pub(crate) fn has_feature_gates(self) -> bool {
         (self.major, self.minor) >= (3, 6)
     }
 
     /// Whether defragmentation is safe. Before 3.5.23 and 3.6.5, a member that receives a snapshot while defragmenting
     /// can end up with inconsistent data (etcd's changelogs).
     #[must_use]
-    pub fn is_defragmentation_safe(self) -> bool {
+    pub(crate) fn is_defragmentation_safe(self) -> bool {
         match (self.major, self.minor) {
             (3, 5) => self.patch >= 23,
             (3, 6) => self.patch >= 5,
@@ -272,12 +266,12 @@ impl EtcdVersion {
     /// Whether the compaction hash check is safe to enable. Before 3.5.10, a member that restarts during a compaction
     /// computes a wrong hash, and the cluster stops accepting writes (etcd issue 15919).
     #[must_use]
-    pub fn is_compact_hash_check_safe(self) -> bool {
+    pub(crate) fn is_compact_hash_check_safe(self) -> bool {
         self >= Self { major: 3, minor: 5, patch: 10 }
     }
 
     #[must_use]
-    pub fn known_issue_warning(self) -> Option<&'static str> {
+    pub(crate) fn known_issue_warning(self) -> Option<&'static str> {
         let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
         (first..=last).contains(&self).then_some(
             "warning: a bug in the target version makes watches use more memory, so prefer 3.6.9 \
@@ -287,7 +281,7 @@ impl EtcdVersion {
 
     /// Whether `/livez` and `/readyz` exist (backported to 3.5.11).
     #[must_use]
-    pub fn has_livez(self) -> bool {
+    pub(crate) fn has_livez(self) -> bool {
         self >= Self { major: 3, minor: 5, patch: 11 }
     }
 }
@@ -343,7 +337,9 @@ mod tests {
     #[test]
     fn versions_go_up_one_minor_at_a_time_and_from_a_patch_that_is_ready() {
         let may = |from: &str, to: &str| {
-            let path = parse_version(from).check_change_to(parse_version(to), false);
+            let running = parse_version(from);
+            let path = RunningVersionRange { latest: running, earliest: running }
+                .check_version_change_to(parse_version(to));
             path.map_err(VersionChangeError::condition_reason)
         };
         assert_eq!(may("3.5.21", "3.5.21"), Ok(()));

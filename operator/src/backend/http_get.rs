@@ -64,7 +64,7 @@ where
 
 /// Parses the integer value of a metric without labels (Prometheus documentation, "Exposition formats").
 #[must_use]
-pub fn parse_metric(page: &str, name: &str) -> Option<u64> {
+pub(crate) fn parse_metric(page: &str, name: &str) -> Option<u64> {
     parse_sample_value(page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
 }
 

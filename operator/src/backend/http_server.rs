@@ -18,7 +18,7 @@ use tracing::{debug, warn};
 use crate::error::error_chain_to_string;
 
 /// Content type of Prometheus's text format. Prometheus 3 rejects a scrape without a content type.
-pub const PROMETHEUS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(crate) const PROMETHEUS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 const TEXT_CONTENT_TYPE: &str = "text/plain; charset=utf-8";
 
 pub(crate) const METRICS_PATH: &str = "/metrics";

@@ -20,7 +20,7 @@ const DRILL_ERROR_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(15);
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DrillStep {
+pub(crate) enum DrillStep {
     Wait,
     /// Start the restore test: create a single-member cluster from the named backup.
     Begin {
@@ -32,7 +32,7 @@ pub enum DrillStep {
 
 /// Returns the next step of the cluster's restore test (drill), and the drill status to write.
 #[must_use]
-pub fn plan_drill(
+pub(crate) fn plan_drill(
     backups: &ObservedBackupState,
     cluster: Option<&DrillCluster>,
     now: Timestamp,
@@ -67,7 +67,7 @@ pub fn plan_drill(
 
 /// Returns the status of a finished restore test (drill). `result` is `Ok(warning)` for a pass or `Err(reason)`.
 #[must_use]
-pub fn status_for_finished_drill(
+pub(crate) fn status_for_finished_drill(
     status: DrillStatus,
     backup: &str,
     result: Result<Option<String>, String>,

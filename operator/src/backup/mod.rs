@@ -11,13 +11,14 @@ mod freshness;
 mod schedule;
 
 pub(crate) use attempt::is_obsolete_upgrade_backup;
-pub use attempt::{
+pub(crate) use attempt::{
     BackupAttempt, BackupReconcilePlan, ObservedBackup, next_backup_step, step_for_blocked_backup,
 };
 pub(crate) use copied_backup::is_copy_from_earlier_cluster;
-pub use drill::{DrillStep, plan_drill, status_for_finished_drill};
+pub(crate) use drill::{DrillStep, plan_drill, status_for_finished_drill};
 pub use freshness::{backed_up_condition, backup_status};
 pub(crate) use schedule::SCHEDULED_BACKUP_ANNOTATION;
-pub use schedule::{DueBackup, Schedule, find_due_scheduled_backup};
+pub use schedule::Schedule;
+pub(crate) use schedule::find_due_scheduled_backup;
 
 pub use crate::observe::DrillCluster;

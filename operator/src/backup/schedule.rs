@@ -9,7 +9,7 @@ use crate::{api::schedule::is_from_clock_jump, observe::ObservedBackupState};
 pub(crate) const SCHEDULED_BACKUP_ANNOTATION: &str = "etcd.etcd.io/scheduled";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DueBackup {
+pub(crate) struct DueBackup {
     /// Name of the EtcdBackup. It is deterministic, so two operators cannot create duplicates.
     pub name: String,
     /// The schedule time that the backup is for.
@@ -18,7 +18,7 @@ pub struct DueBackup {
 
 /// Returns the scheduled backup that is due, if any. If several scheduled times were missed, only one backup is due.
 #[must_use]
-pub fn find_due_scheduled_backup(
+pub(crate) fn find_due_scheduled_backup(
     cluster: &str,
     backups: &ObservedBackupState,
     now: Timestamp,

@@ -39,7 +39,7 @@ const MIN_DEFAULT_QUOTA_BYTES: i128 = 16 << 20;
 impl EtcdDefaultsProfile {
     /// Returns the annotation value that identifies this set of defaults, or `None` for [`Self::Etcd`].
     #[must_use]
-    pub fn to_annotation_value(self) -> Option<&'static str> {
+    pub(crate) fn to_annotation_value(self) -> Option<&'static str> {
         match self {
             Self::Etcd => None,
             Self::Lasting => Some("lasting"),
@@ -51,7 +51,7 @@ impl EtcdDefaultsProfile {
     /// Parses a name from [`Self::to_annotation_value`]. An unknown name, as from a later release, means the newest
     /// defaults.
     #[must_use]
-    pub fn from_annotation_value(name: &str) -> Self {
+    pub(crate) fn from_annotation_value(name: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];
         known.into_iter().find(|it| it.to_annotation_value() == Some(name)).unwrap_or(Self::Bounded)
     }
@@ -59,12 +59,12 @@ impl EtcdDefaultsProfile {
     /// Returns how many learners the cluster may have at the same time. The result applies only to etcd 3.6 and later,
     /// because earlier releases always allow just one.
     #[must_use]
-    pub fn max_learners(self) -> usize {
+    pub(crate) fn max_learners(self) -> usize {
         if self == Self::Joined { 1 } else { MAX_LEARNERS }
     }
 
     #[must_use]
-    pub fn advice_for_raising_quota(self) -> &'static str {
+    pub(crate) fn advice_for_raising_quota(self) -> &'static str {
         match self {
             Self::Etcd | Self::Joined => {
                 "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
@@ -78,7 +78,11 @@ impl EtcdDefaultsProfile {
     }
 
     #[must_use]
-    pub fn fill_in_etcd_options(self, options: &EtcdOptions, volume_bytes: i128) -> EtcdOptions {
+    pub(crate) fn fill_in_etcd_options(
+        self,
+        options: &EtcdOptions,
+        volume_bytes: i128,
+    ) -> EtcdOptions {
         let mut options = options.clone();
         if [Self::Etcd, Self::Joined].contains(&self) {
             return options;

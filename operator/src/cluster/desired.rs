@@ -89,7 +89,7 @@ pub struct Desired {
 
 impl Desired {
     #[must_use]
-    pub fn allows_plaintext(&self) -> bool {
+    pub(crate) fn allows_plaintext(&self) -> bool {
         self.tls.as_ref().is_none_or(|tls| tls.mode != TlsMode::Required)
     }
 
@@ -101,7 +101,7 @@ impl Desired {
 
     /// Whether every client must present a certificate, which identifies it to etcd.
     #[must_use]
-    pub fn requires_client_certificates(&self) -> bool {
+    pub(crate) fn requires_client_certificates(&self) -> bool {
         let tls = self.tls.as_ref();
         tls.is_some_and(|tls| tls.mode == TlsMode::Required && tls.client_certificates)
     }
@@ -182,7 +182,7 @@ pub enum PeerListenerTlsMode {
 
 impl PeerListenerTlsMode {
     #[must_use]
-    pub fn for_tls_migration(peers: PeerConnections, wants_tls: bool) -> Self {
+    pub(crate) fn for_tls_migration(peers: PeerConnections, wants_tls: bool) -> Self {
         match (wants_tls, peers) {
             (true, PeerConnections::Secure) => Self::Secure,
             (false, PeerConnections::Plain) => Self::Plain,

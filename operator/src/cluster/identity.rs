@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 
 use sha1::{Digest, Sha1};
 
-pub use crate::api::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
+pub(crate) use crate::api::mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT};
 use crate::api::{EtcdCluster, MAX_CLUSTER_SIZE};
 
 pub const CLIENT_PORT: u16 = 2379;
 /// Port for peer traffic without TLS.
-pub const PEER_PORT: u16 = 2380;
-pub const SECURE_PEER_PORT: u16 = 2382;
+pub(crate) const PEER_PORT: u16 = 2380;
+pub(crate) const SECURE_PEER_PORT: u16 = 2382;
 /// Plain HTTP port for probes and metrics. It responds even if etcd's gRPC server is stuck.
 pub const METRICS_PORT: u16 = 2381;
 
@@ -29,7 +29,7 @@ pub const RECOVER_QUORUM_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
 
 /// EtcdCluster annotation with which the user lets a new cluster start empty, even though an earlier cluster with the
 /// same name left PVCs behind. The value is the earlier cluster's UID.
-pub const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
+pub(crate) const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
 
 /// EtcdCluster annotation with which the user lets a new cluster adopt the PVCs of an earlier cluster that had the same
 /// name. The value is the earlier cluster's UID. The annotation is ignored once the new cluster has bootstrapped.
@@ -55,7 +55,7 @@ pub const MAINTENANCE_ANNOTATION: &str = "etcd.etcd.io/maintenance-approved-at";
 pub const RESTART_ANNOTATION: &str = "etcd.etcd.io/restart";
 
 /// Annotation that marks the temporary EtcdCluster of a restore test (drill). The value names the EtcdBackup tested.
-pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
+pub(crate) const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 
 pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
 
@@ -87,7 +87,7 @@ impl ClusterIdentity {
 
     /// Returns `NAMESPACE/NAME/UID`, which distinguishes clusters that reused a name, for example in a backup store.
     #[must_use]
-    pub fn namespace_name_and_uid(&self) -> String {
+    pub(crate) fn namespace_name_and_uid(&self) -> String {
         [&self.namespace, "/", &self.name, "/", &self.uid].concat()
     }
 
@@ -98,7 +98,7 @@ impl ClusterIdentity {
     }
 
     #[must_use]
-    pub fn short_uid(&self) -> &str {
+    pub(crate) fn short_uid(&self) -> &str {
         self.uid.split('-').next().unwrap_or_default()
     }
 
@@ -118,7 +118,7 @@ impl ClusterIdentity {
     /// - looks like the name of a managed member, or
     /// - contains control or shell characters, which would be unsafe to paste into a terminal.
     #[must_use]
-    pub fn external_member_name(&self, id: u64, name: &str) -> String {
+    pub(crate) fn external_member_name(&self, id: u64, name: &str) -> String {
         let is_taken = self.ordinal_of_name(name).is_some()
             || self.parse_recovery_number_from_name(name).is_some();
         let is_unsafe = name.chars().any(|it| it.is_control() || "`$;|&".contains(it));
@@ -134,7 +134,7 @@ impl ClusterIdentity {
 
     /// Parses the recovery number from a name built by [`ClusterIdentity::member_name_during_quorum_recovery`].
     #[must_use]
-    pub fn parse_recovery_number_from_name(&self, name: &str) -> Option<u32> {
+    pub(crate) fn parse_recovery_number_from_name(&self, name: &str) -> Option<u32> {
         let (member, recovery) = name.split_once(".recovery-")?;
         self.ordinal_of_name(member)?;
         recovery.parse().ok()
@@ -154,18 +154,18 @@ impl ClusterIdentity {
     }
 
     #[must_use]
-    pub fn label_selector(&self) -> String {
+    pub(crate) fn label_selector(&self) -> String {
         format!("{CLUSTER_UID_LABEL}={}", self.uid)
     }
 
     /// Name of the headless Service that gives members their DNS names.
     #[must_use]
-    pub fn peer_service_name(&self) -> String {
+    pub(crate) fn peer_service_name(&self) -> String {
         self.name.clone()
     }
 
     #[must_use]
-    pub fn client_service_name(&self) -> String {
+    pub(crate) fn client_service_name(&self) -> String {
         format!("{}-client", self.name)
     }
 
@@ -177,30 +177,30 @@ impl ClusterIdentity {
 
     /// Name of the Secret with the TLS credentials for client applications.
     #[must_use]
-    pub fn client_tls_secret_name(&self) -> String {
+    pub(crate) fn client_tls_secret_name(&self) -> String {
         format!("{}-client-tls", self.name)
     }
 
     /// Name of the cert-manager Certificate for the server certificate, and of its Secret.
     #[must_use]
-    pub fn server_certificate_name(&self) -> String {
+    pub(crate) fn server_certificate_name(&self) -> String {
         format!("{}-server-tls", self.name)
     }
 
     #[must_use]
-    pub fn ca_secret_name(&self) -> String {
+    pub(crate) fn ca_secret_name(&self) -> String {
         format!("{}-ca", self.name)
     }
 
     /// Name of the ConfigMap with the trusted CA bundle that has this ID.
     #[must_use]
-    pub fn ca_bundle_name(&self, id: &str) -> String {
+    pub(crate) fn ca_bundle_name(&self, id: &str) -> String {
         format!("{}-ca-{id}", self.name)
     }
 
     /// Returns the DNS names of the client Service, fully qualified name first.
     #[must_use]
-    pub fn client_dns_names(&self) -> [String; 4] {
+    pub(crate) fn client_dns_names(&self) -> [String; 4] {
         let (service, namespace) = (self.client_service_name(), &self.namespace);
         let qualified = format!("{service}.{namespace}.svc.{}", self.domain);
         [qualified, format!("{service}.{namespace}.svc"), format!("{service}.{namespace}"), service]
@@ -209,20 +209,20 @@ impl ClusterIdentity {
     /// Returns the names that a certificate must cover for connections to any single member. These are wildcards such
     /// as `*.demo.default.svc`, plus `localhost` and the loopback addresses.
     #[must_use]
-    pub fn member_dns_names(&self) -> [String; 5] {
+    pub(crate) fn member_dns_names(&self) -> [String; 5] {
         let members = format!("*.{}.{}.svc", self.peer_service_name(), self.namespace);
         let qualified = format!("{members}.{}", self.domain);
         [qualified, members, "localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()]
     }
 
     #[must_use]
-    pub fn config_map_name(&self) -> String {
+    pub(crate) fn config_map_name(&self) -> String {
         format!("{}-config", self.name)
     }
 
     /// Name of the temporary EtcdCluster used for drills (restore tests) of this cluster's backups.
     #[must_use]
-    pub fn drill_cluster_name(&self) -> String {
+    pub(crate) fn drill_cluster_name(&self) -> String {
         const DRILL_CLUSTER_NAME_SUFFIX: &str = "-drill";
         let kept = self.name.len().min(MAX_CLUSTER_NAME_LENGTH - DRILL_CLUSTER_NAME_SUFFIX.len());
         format!("{}{DRILL_CLUSTER_NAME_SUFFIX}", self.name[..kept].trim_end_matches('-'))
@@ -243,7 +243,7 @@ impl ClusterIdentity {
     }
 
     #[must_use]
-    pub fn member_dns_name(&self, ordinal: u32) -> String {
+    pub(crate) fn member_dns_name(&self, ordinal: u32) -> String {
         let (member, service) = (self.member_name(ordinal), self.peer_service_name());
         [&member, ".", &service, ".", &self.namespace, ".svc.", &self.domain].concat()
     }
@@ -268,14 +268,14 @@ impl ClusterIdentity {
 
     /// The URL of the client Service, which is stable across membership changes.
     #[must_use]
-    pub fn client_service_url(&self) -> String {
+    pub(crate) fn client_service_url(&self) -> String {
         let [host, ..] = self.client_dns_names();
         format!("http://{host}:{CLIENT_PORT}")
     }
 
     /// Parses the ordinal from a peer URL. `None` if the URL does not belong to this cluster.
     #[must_use]
-    pub fn ordinal_of_url(&self, peer_url: &str) -> Option<u32> {
+    pub(crate) fn ordinal_of_url(&self, peer_url: &str) -> Option<u32> {
         let host = peer_url.split_once("://")?.1.split('.').next()?;
         let ordinal = self.ordinal_of_name(host)?;
         let mut ours = [false, true].into_iter();
@@ -290,7 +290,7 @@ impl ClusterIdentity {
 
     /// Finds the first of `peer_urls` that names a member of this cluster in any DNS domain, and returns that domain.
     #[must_use]
-    pub fn domain_from_peer_urls<'a>(
+    pub(crate) fn domain_from_peer_urls<'a>(
         &self,
         peer_urls: impl IntoIterator<Item = &'a String>,
     ) -> Option<&'a str> {
@@ -322,7 +322,11 @@ impl ClusterIdentity {
 
     /// Whether these are the IDs that etcd assigns when member 0 bootstraps a cluster on its own.
     #[must_use]
-    pub fn are_ids_from_single_member_bootstrap(&self, member_id: u64, cluster_id: u64) -> bool {
+    pub(crate) fn are_ids_from_single_member_bootstrap(
+        &self,
+        member_id: u64,
+        cluster_id: u64,
+    ) -> bool {
         // etcd derives both IDs from the peer URL at bootstrap. TLS may have been switched on or off since then, so try
         // both forms of the URL.
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
@@ -336,7 +340,7 @@ impl ClusterIdentity {
     /// `replaced_cluster_id` and `backup` are appended to the UID, so that each restore gets new etcd IDs and data
     /// directories.
     #[must_use]
-    pub fn cluster_token_for_restore(
+    pub(crate) fn cluster_token_for_restore(
         &self,
         backup: &str,
         replaced_cluster_id: Option<&String>,
@@ -365,7 +369,7 @@ impl ClusterIdentity {
 /// Returns the DNS domain that the members use, read from `status.endpoints`, or `None` before bootstrap. Members keep
 /// their original DNS names, so the operator must prefer this domain to the one in its own configuration.
 #[must_use]
-pub fn dns_domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
+pub(crate) fn dns_domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
     let status = cluster.status.as_ref()?;
     status.cluster_id.as_ref()?;
     domain_from_url(status.endpoints.first()?)
@@ -389,7 +393,7 @@ fn domain_from_url(url: &str) -> Option<&str> {
 /// Returns a member's data directory, which is named after its member ID. A member re-added under a new ID therefore
 /// starts empty, whatever its predecessor left on the volume.
 #[must_use]
-pub fn data_dir(member_id: u64) -> String {
+pub(crate) fn data_dir(member_id: u64) -> String {
     format!("{DATA_MOUNT}/{member_id:016x}")
 }
 

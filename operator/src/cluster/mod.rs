@@ -3,4 +3,4 @@
 pub mod defaults;
 pub mod desired;
 pub mod identity;
-pub mod quorum;
+pub(crate) mod quorum;

@@ -34,11 +34,11 @@ use crate::{
 
 /// The leader election Lease expires if it is not renewed for this long. The duration is short so that a standby
 /// operator takes over within 6 s of a crash.
-pub const LEASE_DURATION: Duration = Duration::from_secs(5);
+pub(crate) const LEASE_DURATION: Duration = Duration::from_secs(5);
 /// How often the leader renews its Lease. An idle operator makes no writes other than these 30 per minute.
-pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// Time without a successful renewal after which the leader stops acting: one second less than [`LEASE_DURATION`].
-pub const RENEW_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const RENEW_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for one Lease request; short enough to allow a retry after a hung connection.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -31,7 +31,7 @@ mod stale_pods;
 mod status_patch;
 mod status_writer;
 mod stopped_members;
-pub mod users;
+pub(crate) mod users;
 mod watches;
 mod worker;
 

@@ -46,7 +46,7 @@ impl LoginOutcome {
 /// An etcd key range `[first, end)`. If `end` is empty, the range is the single key `first`. If `end` is one zero byte,
 /// the range has no upper bound.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct KeyRange {
+pub(crate) struct KeyRange {
     /// The first key of the range, inclusive.
     pub first: Vec<u8>,
     /// The end of the range, exclusive.
@@ -55,12 +55,12 @@ pub struct KeyRange {
 
 impl KeyRange {
     #[must_use]
-    pub fn single_key(key: &str) -> Self {
+    pub(crate) fn single_key(key: &str) -> Self {
         Self { first: key.into(), end: Vec::new() }
     }
 
     #[must_use]
-    pub fn from_prefix(prefix: &str) -> Self {
+    pub(crate) fn from_prefix(prefix: &str) -> Self {
         // Keys are never empty, and etcd rejects an empty range start.
         let first = if prefix.is_empty() { "\0" } else { prefix };
         let mut end = prefix.as_bytes().to_vec();
@@ -73,10 +73,10 @@ impl KeyRange {
     }
 }
 
-pub type Permissions = BTreeMap<KeyRange, Access>;
+pub(crate) type Permissions = BTreeMap<KeyRange, Access>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AccessChange {
+pub(crate) enum AccessChange {
     /// Adds a role without permissions.
     AddRole(String),
     /// Deletes a role, which revokes it from all users.
@@ -144,7 +144,7 @@ fn is_jwt(token: &str) -> bool {
 impl MemberClient {
     /// Whether etcd authentication is enabled. `etcd-client` has no `AuthStatus` call, so this attempts a login and
     /// inspects the error.
-    pub async fn is_auth_enabled(&self) -> Result<bool, EtcdCallError> {
+    pub(crate) async fn is_auth_enabled(&self) -> Result<bool, EtcdCallError> {
         let mut client = self.client.auth_client();
         let login =
             client.authenticate(DUMMY_LOGIN_USER_NAME.to_owned(), DUMMY_LOGIN_USER_NAME.to_owned());
@@ -169,12 +169,12 @@ impl MemberClient {
         Ok(is_jwt(call_with_timeout(LOGIN_TIMEOUT, login).await?.token()))
     }
 
-    pub async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {
+    pub(crate) async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {
         let mut client = self.client.auth_client();
         Ok(call_with_quorum_timeout(client.role_list()).await?.roles().to_vec())
     }
 
-    pub async fn role_permissions(&self, role: &str) -> Result<Permissions, EtcdCallError> {
+    pub(crate) async fn role_permissions(&self, role: &str) -> Result<Permissions, EtcdCallError> {
         let mut client = self.client.auth_client();
         let found = call_with_quorum_timeout(client.role_get(role)).await?;
         let found = found.permissions().into_iter().map(|permission| {
@@ -190,12 +190,12 @@ impl MemberClient {
         Ok(found.collect())
     }
 
-    pub async fn list_users(&self) -> Result<Vec<String>, EtcdCallError> {
+    pub(crate) async fn list_users(&self) -> Result<Vec<String>, EtcdCallError> {
         let mut client = self.client.auth_client();
         Ok(call_with_quorum_timeout(client.user_list()).await?.users().to_vec())
     }
 
-    pub async fn user_roles(&self, user: &str) -> Result<BTreeSet<String>, EtcdCallError> {
+    pub(crate) async fn user_roles(&self, user: &str) -> Result<BTreeSet<String>, EtcdCallError> {
         let mut client = self.client.auth_client();
         let found = call_with_quorum_timeout(client.user_get(user)).await?;
         Ok(found.roles().iter().cloned().collect())
@@ -203,7 +203,7 @@ impl MemberClient {
 
     /// Applies a change to users, roles or authentication. Any change can fail other clients' in-flight writes
     /// ("revision of auth store is old"), so callers must skip changes that are not needed.
-    pub async fn change_access(&self, change: &AccessChange) -> Result<(), EtcdCallError> {
+    pub(crate) async fn change_access(&self, change: &AccessChange) -> Result<(), EtcdCallError> {
         use AccessChange::*;
         let mut client = self.client.auth_client();
         match change {

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// User-facing message for calls that etcd rejects because authentication is enabled.
-pub const LOGIN_REQUIRED_MESSAGE: &str =
+pub(crate) const LOGIN_REQUIRED_MESSAGE: &str =
     "etcd authentication is enabled, and the operator has no credentials";
 
 /// Error from a call to an etcd member. Messages and codes are from etcd's `api/v3rpc/rpctypes/error.go`, verified on
@@ -84,7 +84,7 @@ fn grpc_code_name(code: Code) -> &'static str {
 impl EtcdCallError {
     /// A stable label for metrics and conditions.
     #[must_use]
-    pub fn label(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::UnhealthyCluster => "UnhealthyCluster",
             Self::TooManyLearners => "TooManyLearners",

@@ -15,29 +15,30 @@ use etcd_client::{
     GetOptions, MemberAddOptions, ResponseHeader,
 };
 
-pub use access::{AccessChange, KeyRange, Permissions};
+pub(crate) use access::{AccessChange, KeyRange, Permissions};
 pub(crate) use access::{
     LOGIN_TIMEOUT, LoginOutcome, MANAGED_ROLE_PREFIX, SHARED_CLIENT_USER_NAME,
 };
-pub use failure::{EtcdCallError, LOGIN_REQUIRED_MESSAGE};
+pub use failure::EtcdCallError;
+pub(crate) use failure::LOGIN_REQUIRED_MESSAGE;
 
 use crate::api::version::EtcdVersion;
 
 /// Timeout for calls that should return almost at once, such as `Status`, a single-key read or a leadership transfer.
-pub const FAST_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
+pub(crate) const FAST_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.
-pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Timeout for `HashKV` and physical compaction, which may read gigabytes.
-pub const HASH_KV_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const HASH_KV_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
-pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Result of etcd's `HashKV` call: a hash of the key-value store. Two hashes can be compared only if they have the same
 /// `revision` and the same `compact_revision`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KvHash {
+pub(crate) struct KvHash {
     pub revision: i64,
     /// The revision up to which history is compacted, or -1 if it was never compacted.
     pub compact_revision: i64,
@@ -80,36 +81,15 @@ impl MemberStatusResponse {
         }
     }
 
-    /// Whether a CORRUPT alarm carries this member's ID. Always `false` before etcd 3.6. The member may still be
-    /// intact, because a corrupt leader raises the alarm for a healthy follower (see [`Self::has_any_corrupt_alarm`]).
-    #[must_use]
-    pub fn is_named_in_corrupt_alarm(&self) -> bool {
-        let is_recent =
-            self.version.parse::<EtcdVersion>().is_ok_and(|it| (it.major, it.minor) >= (3, 6));
-        is_recent && self.corrupt_members().any(|id| id == self.member_id)
-    }
-
-    /// Returns the IDs of the members named in CORRUPT alarms, including members that have since been removed.
-    pub fn corrupt_members(&self) -> impl Iterator<Item = u64> + '_ {
-        self.corrupt_alarm_member_ids().filter(|id| *id != 0)
-    }
-
-    /// Whether there is a CORRUPT alarm for member ID 0, which means that etcd found a mismatch but could not identify
-    /// the corrupt member.
-    #[must_use]
-    pub fn has_unattributed_corrupt_alarm(&self) -> bool {
-        self.corrupt_alarm_member_ids().any(|id| id == 0)
-    }
-
     /// Whether there is any CORRUPT alarm. The alarm does not reliably identify the corrupt member: if the leader is
     /// corrupt, etcd's periodic check names a healthy follower (`PeriodicCheck` in `corrupt.go`).
     #[must_use]
-    pub fn has_any_corrupt_alarm(&self) -> bool {
+    pub(crate) fn has_any_corrupt_alarm(&self) -> bool {
         self.corrupt_alarm_member_ids().next().is_some()
     }
 
     /// Returns the member ID of each CORRUPT alarm, including 0 for an alarm that names no member.
-    pub fn corrupt_alarm_member_ids(&self) -> impl Iterator<Item = u64> + '_ {
+    pub(crate) fn corrupt_alarm_member_ids(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_alarm("alarm:CORRUPT")
     }
 
@@ -126,11 +106,11 @@ impl MemberStatusResponse {
     /// Whether any member has a NOSPACE alarm. etcd rejects writes until the database is compacted and defragmented and
     /// the alarm is disarmed.
     #[must_use]
-    pub fn has_nospace_alarm(&self) -> bool {
+    pub(crate) fn has_nospace_alarm(&self) -> bool {
         self.member_ids_with_nospace_alarm().next().is_some()
     }
 
-    pub fn member_ids_with_nospace_alarm(&self) -> impl Iterator<Item = u64> + '_ {
+    pub(crate) fn member_ids_with_nospace_alarm(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_alarm("alarm:NOSPACE")
     }
 }
@@ -167,29 +147,31 @@ impl Member {
     /// Also true for a voter with neither a name nor client URLs. Such a member ran as a learner and was promoted, but
     /// etcd lost its request to publish them.
     #[must_use]
-    pub fn has_started(&self) -> bool {
+    pub(crate) fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
     }
 }
 
 #[derive(Clone)]
-pub struct MemberClient {
+pub(crate) struct MemberClient {
     client: Client,
 }
 
 impl MemberClient {
     #[must_use]
-    pub fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Client) -> Self {
         Self { client }
     }
 
     /// Returns the member's status. Does not need quorum.
-    pub async fn fetch_member_status(&self) -> Result<MemberStatusResponse, EtcdCallError> {
+    pub(crate) async fn fetch_member_status(&self) -> Result<MemberStatusResponse, EtcdCallError> {
         self.status().await.map(|(report, _)| report)
     }
 
     /// Returns the member's status and its database details. Does not need quorum.
-    pub async fn status(&self) -> Result<(MemberStatusResponse, DatabaseStatus), EtcdCallError> {
+    pub(crate) async fn status(
+        &self,
+    ) -> Result<(MemberStatusResponse, DatabaseStatus), EtcdCallError> {
         let mut client = self.client.clone();
         let mut status = call_with_timeout(FAST_CALL_TIMEOUT, client.status()).await?;
         let header = status.take_header();
@@ -225,7 +207,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`EtcdCallError`]. An error means that the membership is unknown, never that it is empty.
-    pub async fn linearizable_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
+    pub(crate) async fn linearizable_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
         self.confirm_quorum().await?;
         self.local_member_list().await
     }
@@ -253,7 +235,7 @@ impl MemberClient {
     }
 
     /// Performs a linearizable read to confirm that the member is in contact with a quorum.
-    pub async fn confirm_quorum(&self) -> Result<(), EtcdCallError> {
+    pub(crate) async fn confirm_quorum(&self) -> Result<(), EtcdCallError> {
         match self.read_with_quorum().await {
             Err(EtcdCallError::WantsLogin) => Ok(()),
             result => result,
@@ -277,7 +259,7 @@ impl MemberClient {
     }
 
     /// Returns a revision that includes every write acknowledged before the call.
-    pub async fn linearizable_revision(&self) -> Result<i64, EtcdCallError> {
+    pub(crate) async fn linearizable_revision(&self) -> Result<i64, EtcdCallError> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
         let read = call_with_quorum_timeout(client.get("\0", Some(read))).await?;
@@ -288,7 +270,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`EtcdCallError`]; [`EtcdCallError::Compacted`] if the revision has been compacted.
-    pub async fn hash_kv_at_revision(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
+    pub(crate) async fn hash_kv_at_revision(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
         let mut client = self.client.clone();
         let hashed = call_with_timeout(HASH_KV_TIMEOUT, client.hash_kv(revision)).await?;
         // Revision 0 stands for the current one.
@@ -300,7 +282,7 @@ impl MemberClient {
 
     /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if history is already
     /// compacted that far.
-    pub async fn compact(&self, revision: i64) -> Result<(), EtcdCallError> {
+    pub(crate) async fn compact(&self, revision: i64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         let options = CompactionOptions::new().with_physical();
         match call_with_timeout(HASH_KV_TIMEOUT, client.compact(revision, Some(options))).await {
@@ -309,19 +291,8 @@ impl MemberClient {
         }
     }
 
-    pub async fn has_compacted_since(&self, compact_revision: i64) -> Result<bool, EtcdCallError> {
-        let mut client = self.client.clone();
-        let revision = compact_revision.max(1);
-        let read = GetOptions::new().with_count_only().with_serializable().with_revision(revision);
-        match call_with_timeout(FAST_CALL_TIMEOUT, client.get("\0", Some(read))).await {
-            Ok(_) => Ok(false),
-            Err(EtcdCallError::Compacted) => Ok(true),
-            Err(failed) => Err(failed),
-        }
-    }
-
     /// Returns the granted TTL of a lease in seconds, or `None` if the lease no longer exists.
-    pub async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, EtcdCallError> {
+    pub(crate) async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, EtcdCallError> {
         let mut client = self.client.clone();
         let response = call_with_quorum_timeout(client.lease_time_to_live(lease, None)).await?;
         Ok(Some(response.granted_ttl()).filter(|it| *it > 0))
@@ -331,33 +302,33 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`EtcdCallError`]; after [`EtcdCallError::Undecided`] read the membership before trying again.
-    pub async fn add_learner(&self, peer_url: &str) -> Result<u64, EtcdCallError> {
+    pub(crate) async fn add_learner(&self, peer_url: &str) -> Result<u64, EtcdCallError> {
         let mut client = self.client.clone();
         let options = MemberAddOptions::new().with_is_learner();
         let added = call_with_quorum_timeout(client.member_add([peer_url], Some(options))).await?;
         Ok(added.member().map_or(0, etcd_client::Member::id))
     }
 
-    pub async fn promote_learner(&self, id: u64) -> Result<(), EtcdCallError> {
+    pub(crate) async fn promote_learner(&self, id: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         call_with_quorum_timeout(client.member_promote(id)).await.map(drop)
     }
 
-    pub async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), EtcdCallError> {
+    pub(crate) async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         call_with_quorum_timeout(client.member_update(id, [url.to_owned()])).await.map(drop)
     }
 
-    pub async fn remove_member(&self, id: u64) -> Result<(), EtcdCallError> {
+    pub(crate) async fn remove_member(&self, id: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         call_with_quorum_timeout(client.member_remove(id)).await.map(drop)
     }
 
-    pub async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), EtcdCallError> {
+    pub(crate) async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), EtcdCallError> {
         self.disarm_alarm(AlarmType::Corrupt, id).await
     }
 
-    pub async fn disarm_space_alarm(&self, id: u64) -> Result<(), EtcdCallError> {
+    pub(crate) async fn disarm_space_alarm(&self, id: u64) -> Result<(), EtcdCallError> {
         self.disarm_alarm(AlarmType::Nospace, id).await
     }
 
@@ -370,18 +341,21 @@ impl MemberClient {
     }
 
     /// Defragments the member's database. The member serves no reads or writes until it finishes.
-    pub async fn defragment(&self) -> Result<(), EtcdCallError> {
+    pub(crate) async fn defragment(&self) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         call_with_timeout(DEFRAGMENT_TIMEOUT, client.defragment()).await.map(drop)
     }
 
     /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
-    pub async fn enable_downgrade(&self, target_version: EtcdVersion) -> Result<(), EtcdCallError> {
+    pub(crate) async fn enable_downgrade(
+        &self,
+        target_version: EtcdVersion,
+    ) -> Result<(), EtcdCallError> {
         let target_version = format!("{}.{}", target_version.major, target_version.minor);
         self.send_downgrade_request(DowngradeOptions::Enable(target_version)).await
     }
 
-    pub async fn cancel_downgrade(&self) -> Result<(), EtcdCallError> {
+    pub(crate) async fn cancel_downgrade(&self) -> Result<(), EtcdCallError> {
         self.send_downgrade_request(DowngradeOptions::Cancel).await
     }
 
@@ -391,7 +365,7 @@ impl MemberClient {
     }
 
     /// Transfers leadership to another member. Must be called on the leader.
-    pub async fn move_leader(&self, to: u64) -> Result<(), EtcdCallError> {
+    pub(crate) async fn move_leader(&self, to: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
         // waiting, and the operator would not observe the members in the meantime.
@@ -468,17 +442,15 @@ mod tests {
             errors: errors.iter().map(|it| (*it).to_owned()).collect(),
         };
         let report = |errors: &[&str]| report_from("3.6.16", errors);
-        let unattributed = report(&["alarm:CORRUPT "]);
-        assert!(unattributed.has_unattributed_corrupt_alarm());
-        assert!(!unattributed.is_named_in_corrupt_alarm());
-        assert_eq!(unattributed.corrupt_members().count(), 0);
+        let alarmed = |it: &MemberStatusResponse| Vec::from_iter(it.corrupt_alarm_member_ids());
+        assert_eq!(alarmed(&report(&["alarm:CORRUPT "])), [0]);
         let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
-        assert!(named.is_named_in_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());
+        assert_eq!(alarmed(&named), [7]);
         assert!(named.has_any_corrupt_alarm());
-        let old_release = report_from("3.5.6", &["memberID:7 alarm:CORRUPT "]);
-        assert!(old_release.has_any_corrupt_alarm() && !old_release.is_named_in_corrupt_alarm());
+        assert!(report_from("3.5.6", &["memberID:7 alarm:CORRUPT "]).has_any_corrupt_alarm());
         // Recorded from etcd 3.7.4.
         let other_spacing = report(&["memberID:7  alarm:CORRUPT"]);
-        assert!(other_spacing.is_named_in_corrupt_alarm() && !other_spacing.has_nospace_alarm());
+        assert_eq!(alarmed(&other_spacing), [7]);
+        assert!(!other_spacing.has_nospace_alarm());
     }
 }

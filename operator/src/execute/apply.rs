@@ -81,7 +81,7 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`]. Completed writes are kept, and the next reconcile continues from there.
-    pub async fn apply_objects(
+    pub(crate) async fn apply_objects(
         &self,
         plan: &Plan,
         observed: &Observed,

@@ -61,7 +61,7 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// [`WriteFailed`]. If the update of one PVC is rejected, the other PVCs are updated before the error is returned.
-    pub async fn reconcile_pvc_ownership(
+    pub(crate) async fn reconcile_pvc_ownership(
         &self,
         live: &LiveObjects,
         status: &EtcdClusterStatus,

@@ -66,7 +66,7 @@ fn new_write_error(
 }
 
 /// Executes the plan for one cluster during one reconcile.
-pub struct Executor<'a> {
+pub(crate) struct Executor<'a> {
     /// The Kubernetes client, etcd dialer and clock.
     pub backend: &'a Backend,
     pub connections: &'a ConnectionPool,
@@ -243,7 +243,7 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
-    pub async fn is_spec_current(&self) -> Result<bool, WriteFailed> {
+    pub(crate) async fn is_spec_current(&self) -> Result<bool, WriteFailed> {
         // Acting on an outdated spec is the "time travel" bug of the Sieve paper on testing Kubernetes controllers.
         let ask = || async {
             // Skip the read if a recent API server response already confirmed this version.

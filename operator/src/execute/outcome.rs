@@ -91,7 +91,7 @@ impl ActionDeferralReason {
 
     /// A stable label for conditions and metrics.
     #[must_use]
-    pub fn label(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Etcd(failed) => failed.label(),
             Self::NotLeading(_) => "NotLeading",
@@ -121,7 +121,7 @@ impl WriteFailed {
     /// Converts a permanent rejection by the API server into a wait reason for the cluster's status. A rejection is
     /// permanent if the request is invalid, over quota or forbidden. Returns `None` for any other error.
     #[must_use]
-    pub fn wait_reason_if_permanent(&self) -> Option<Waiting> {
+    pub(crate) fn wait_reason_if_permanent(&self) -> Option<Waiting> {
         status_if_permanently_rejected(&self.source).map(|answer| Waiting::KubernetesRefuses {
             what: self.describe_request(),
             why: answer.message.clone(),

@@ -30,7 +30,7 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// If an API request fails, or if the API server would reject the replacement pod.
-    pub async fn check_preconditions(
+    pub(crate) async fn check_preconditions(
         &self,
         preconditions: impl IntoIterator<Item = Precondition>,
         observed_at: Instant,

@@ -154,7 +154,7 @@ impl Executor<'_> {
 
     /// Annotates the StatefulSet so that its controller retries creating missing pods immediately. After failures, that
     /// controller backs off for up to 1000 s, and does not notice a deleted PVC or a raised quota.
-    pub async fn resync_stateful_set(
+    pub(crate) async fn resync_stateful_set(
         &self,
         set: &StatefulSet,
         now: Timestamp,

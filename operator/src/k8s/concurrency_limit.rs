@@ -39,7 +39,7 @@ impl RequestSemaphores {
 
 /// Tower layer that queues API requests while 32 others are in flight.
 #[derive(Clone, Debug)]
-pub struct ConcurrencyLimitLayer(Arc<RequestSemaphores>);
+pub(crate) struct ConcurrencyLimitLayer(Arc<RequestSemaphores>);
 
 impl Default for ConcurrencyLimitLayer {
     fn default() -> Self {
@@ -52,7 +52,7 @@ impl Default for ConcurrencyLimitLayer {
 
 /// Tower service that acquires a permit before it sends an API request.
 #[derive(Clone, Debug)]
-pub struct ConcurrencyLimit<S> {
+pub(crate) struct ConcurrencyLimit<S> {
     service: S,
     permits: Arc<RequestSemaphores>,
 }

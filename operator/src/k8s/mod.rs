@@ -1,6 +1,6 @@
 //! General Kubernetes API helpers that are not specific to etcd.
 
-pub mod concurrency_limit;
+pub(crate) mod concurrency_limit;
 pub(crate) mod indexed_store;
 pub mod label_selector;
 pub(crate) mod lease_guard;

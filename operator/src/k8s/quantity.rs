@@ -61,7 +61,7 @@ pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
 
 /// Normalizes common spellings such as `8 GiB` and `8gi` to Kubernetes' quantity syntax.
 #[must_use]
-pub fn normalize_quantity_spelling(text: &str) -> String {
+pub(crate) fn normalize_quantity_spelling(text: &str) -> String {
     let text: String = text.split_whitespace().collect();
     let short = text.strip_suffix(['B', 'b']).unwrap_or(&text);
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().find(|unit| {
@@ -84,7 +84,7 @@ pub fn normalize_quantity_spelling(text: &str) -> String {
 ///
 /// Kubernetes stores a size such as `1.2Gi` in thousandths, because it is not a whole number of bytes.
 #[must_use]
-pub fn round_up_to_whole_number(quantity: Quantity) -> Quantity {
+pub(crate) fn round_up_to_whole_number(quantity: Quantity) -> Quantity {
     match to_thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {
         Some(amount) => Quantity(((amount + 999) / 1000).to_string()),
         None => quantity,
@@ -99,17 +99,17 @@ pub fn parse_as_whole_units(quantity: &Quantity) -> Option<i128> {
 
 /// Whether `one` is less than `other`. Returns `false` if either is invalid.
 #[must_use]
-pub fn is_less(one: &Quantity, other: &Quantity) -> bool {
+pub(crate) fn is_less(one: &Quantity, other: &Quantity) -> bool {
     to_thousandths(one).zip(to_thousandths(other)).is_some_and(|(one, other)| one < other)
 }
 
 #[must_use]
-pub fn min_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
+pub(crate) fn min_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { one } else { other }
 }
 
 #[must_use]
-pub fn max_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
+pub(crate) fn max_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { other } else { one }
 }
 

@@ -17,13 +17,13 @@ use serde_json::{Value, json};
 
 /// The maximum size of a spec as JSON. It must stay below Kubernetes' limit of 256 KiB for all annotations of an
 /// object, because the operator records the last valid spec in an annotation.
-pub const MAX_SPEC_BYTES: usize = 240 << 10;
+pub(crate) const MAX_SPEC_BYTES: usize = 240 << 10;
 /// The maximum nesting depth of a spec's JSON, where the spec itself is level 1. Valid specs have up to 15 levels.
-pub const MAX_SPEC_DEPTH: usize = 64;
+pub(crate) const MAX_SPEC_DEPTH: usize = 64;
 
 /// The maximum total number of fields and array items in a spec, including nested ones. This limits memory use, because
 /// each takes up to 300 bytes once parsed.
-pub const MAX_SPEC_FIELDS_AND_ITEMS: usize = 5000;
+pub(crate) const MAX_SPEC_FIELDS_AND_ITEMS: usize = 5000;
 
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
 /// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OversizedSpec`].

@@ -22,16 +22,16 @@ use tower::{BoxError, Layer, Service};
 use super::concurrency_limit::is_watch;
 
 /// Timeout for API reads, status writes and events. Even a busy API server responds within this time.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for writes that pass through admission webhooks. The API server waits for a webhook 10 s by default and 30 s
 /// at most (Kubernetes documentation, "Dynamic Admission Control", timeouts). The waits add up when webhooks run in
 /// sequence. So this timeout covers one unresponsive webhook at the maximum, or three at the default.
-pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
+pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The API server did not respond within [`REQUEST_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the API server gave no answer within {REQUEST_TIMEOUT:?}")]
-pub struct RequestTimedOut;
+pub(crate) struct RequestTimedOut;
 
 /// The API server did not confirm a write within [`ADMISSION_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +39,7 @@ pub struct RequestTimedOut;
     "the API server gave no answer within {ADMISSION_TIMEOUT:?}. The API server may be waiting \
      for an unavailable admission webhook"
 )]
-pub struct WriteTimedOut;
+pub(crate) struct WriteTimedOut;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestTimeoutLayer;

@@ -30,7 +30,7 @@ const DELETED_CRD_WARNING: &str = "If it was deleted, Kubernetes also deleted al
 const CRD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CrdInstallOutcome {
+pub(crate) enum CrdInstallOutcome {
     /// The CRD was missing or outdated, and has been installed.
     Now,
     /// The installed CRD is from this release or a later one.
@@ -47,21 +47,6 @@ enum CrdState {
     Current,
     /// The CRD exists, but the operator lacks permission to read it, and so cannot tell whether it is up to date.
     Unknown,
-}
-
-/// Installs every CRD that is missing or outdated.
-///
-/// # Errors
-/// Fails if an API request fails for a reason other than missing permissions.
-pub async fn install_crds(kube: &Client) -> Result<CrdInstallOutcome, kube::Error> {
-    let mut all = CrdInstallOutcome::Already;
-    for desired in api::crds() {
-        match install_crd(kube, desired).await? {
-            CrdInstallOutcome::Already => {}
-            other => all = other,
-        }
-    }
-    Ok(all)
 }
 
 /// Periodically checks the operator's CRDs, and reinstalls or reports those that are missing or outdated.

@@ -27,7 +27,7 @@ pub struct ServerClock {
 impl ServerClock {
     /// Updates the clock offset from the `Date` header of an API server response, and returns the response.
     #[must_use]
-    pub fn sync_from_response<Body>(&self, response: Response<Body>) -> Response<Body> {
+    pub(crate) fn sync_from_response<Body>(&self, response: Response<Body>) -> Response<Body> {
         let date = response.headers().get(DATE).and_then(|it| it.to_str().ok());
         if let Some(date) = date {
             self.update_offset_from_date_header(date, SystemClock.now());

@@ -66,7 +66,7 @@ impl ReconcileMemory {
     /// Whether the extra fields in `pod_spec_or_ports` are known to come from a mutating webhook. Removing such fields
     /// is pointless, because the webhook would add them again. `object` has the form `KIND NAME`.
     #[must_use]
-    pub fn are_extra_fields_from_webhook(
+    pub(crate) fn are_extra_fields_from_webhook(
         &self,
         cluster: &EtcdCluster,
         object: &str,
@@ -79,7 +79,7 @@ impl ReconcileMemory {
 
     /// Records that a mutating webhook adds fields to `object`, so that the operator stops trying to remove them.
     /// `pod_spec_or_ports` is the object's live pod spec or Service ports, including those fields.
-    pub fn record_fields_added_by_webhook(
+    pub(crate) fn record_fields_added_by_webhook(
         &self,
         cluster: &EtcdCluster,
         object: String,
@@ -93,7 +93,7 @@ impl ReconcileMemory {
     /// Whether the operator just applied `desired` to `object`, and the cached object has not changed since.
     /// `cached_version` is the object's current `resourceVersion` in the cache.
     #[must_use]
-    pub fn is_already_applied(
+    pub(crate) fn is_already_applied(
         &self,
         cluster: &EtcdCluster,
         object: &str,
@@ -110,13 +110,13 @@ impl ReconcileMemory {
 
     /// Whether `object` (`KIND NAME`) was recently applied, with any content.
     #[must_use]
-    pub fn was_recently_applied(&self, cluster: &EtcdCluster, object: &str) -> bool {
+    pub(crate) fn was_recently_applied(&self, cluster: &EtcdCluster, object: &str) -> bool {
         self.with_cluster_memory(cluster, |state| state.applied.objects.contains_key(object))
     }
 
     /// Records that the operator applied `desired` to `object`, so that the write is not repeated while the cache lags.
     /// `cached_version` is the `resourceVersion` that the cache had for the object before the write.
-    pub fn record_applied_object(
+    pub(crate) fn record_applied_object(
         &self,
         cluster: &EtcdCluster,
         object: String,
@@ -130,7 +130,7 @@ impl ReconcileMemory {
 
     /// Whether `version` is known to be a stale `resourceVersion` of `object`, which has the form `KIND NAME`.
     #[must_use]
-    pub fn is_resource_version_stale(
+    pub(crate) fn is_resource_version_stale(
         &self,
         cluster: &EtcdCluster,
         object: &str,
@@ -141,7 +141,7 @@ impl ReconcileMemory {
         })
     }
 
-    pub fn record_stale_resource_version(
+    pub(crate) fn record_stale_resource_version(
         &self,
         cluster: &EtcdCluster,
         object: String,
@@ -155,12 +155,16 @@ impl ReconcileMemory {
 
     /// Whether the live objects are already known to match the spec. `fingerprint` hashes the inputs of the comparison.
     #[must_use]
-    pub fn are_objects_known_to_match_spec(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+    pub(crate) fn are_objects_known_to_match_spec(
+        &self,
+        cluster: &EtcdCluster,
+        fingerprint: u64,
+    ) -> bool {
         self.with_cluster_memory(cluster, |state| state.applied.unchanged == Some(fingerprint))
     }
 
     /// Records that the live objects match the spec. `fingerprint` is a hash of the inputs of that comparison.
-    pub fn record_objects_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
+    pub(crate) fn record_objects_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
         self.with_cluster_memory(cluster, |state| state.applied.unchanged = Some(fingerprint));
     }
 }

@@ -25,7 +25,7 @@ impl ReconcileMemory {
     /// Returns the delay before the next reconcile of a waiting cluster. The delay grows with the time already waited,
     /// up to `max_delay`, and starts over when `wait_reason` or the cluster's spec changes.
     #[must_use]
-    pub fn next_backoff_delay(
+    pub(crate) fn next_backoff_delay(
         &self,
         cluster: &EtcdCluster,
         wait_reason: String,
@@ -44,7 +44,7 @@ impl ReconcileMemory {
     }
 
     /// Resets the cluster's backoff when it is no longer waiting.
-    pub fn reset_backoff(&self, cluster: &EtcdCluster) {
+    pub(crate) fn reset_backoff(&self, cluster: &EtcdCluster) {
         self.with_cluster_memory(cluster, |state| state.wait = None);
     }
 }

@@ -8,7 +8,6 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::{api::EtcdCluster, tls::Certificates};
 
-const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reads of Secrets that the operator does not watch. A new certificate from the user is noticed within
 /// this time.
 const STABLE_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
@@ -21,15 +20,13 @@ pub(super) struct CachedCertificates {
     /// Fingerprint of all inputs of the cached result.
     fingerprint: u64,
     until: Instant,
-    /// When the Secrets were last checked for existence.
-    seen: Instant,
     certificates: Certificates,
 }
 
 impl ReconcileMemory {
     /// Returns the cached certificates, unless the entry has expired or `fingerprint`, the hash of the inputs, differs.
     #[must_use]
-    pub fn cached_certificates(
+    pub(crate) fn cached_certificates(
         &self,
         cluster: &EtcdCluster,
         fingerprint: u64,
@@ -38,17 +35,6 @@ impl ReconcileMemory {
             let cached = state.certificates.as_ref()?;
             let is_good = cached.fingerprint == fingerprint && Instant::now() < cached.until;
             is_good.then(|| cached.certificates.clone())
-        })
-    }
-
-    /// Whether it is time to check that the certificate Secrets still exist. A `true` result resets the timer.
-    #[must_use]
-    pub fn is_secret_check_due(&self, cluster: &EtcdCluster) -> bool {
-        self.with_cluster_memory(cluster, |state| {
-            let now = Instant::now();
-            let cached = state.certificates.as_mut();
-            let cached = cached.filter(|it| now.duration_since(it.seen) >= SECRET_CHECK_INTERVAL);
-            cached.map(|it| it.seen = now).is_some()
         })
     }
 
@@ -62,7 +48,7 @@ impl ReconcileMemory {
 
     /// Caches the cluster's certificates until their next check is due. That check comes sooner if they still need
     /// work, such as a rotation (`is_up_to_date` is false).
-    pub fn cache_certificates(
+    pub(crate) fn cache_certificates(
         &self,
         cluster: &EtcdCluster,
         fingerprint: u64,
@@ -78,8 +64,8 @@ impl ReconcileMemory {
             (false, true) => CERTIFICATE_SIGNING_POLL_INTERVAL,
         };
         let time = if is_up_to_date { time.min(remaining_validity) } else { time };
-        let (seen, certificates) = (Instant::now(), certificates.clone());
-        let cached = CachedCertificates { fingerprint, until: seen + time, seen, certificates };
+        let (until, certificates) = (Instant::now() + time, certificates.clone());
+        let cached = CachedCertificates { fingerprint, until, certificates };
         self.with_cluster_memory(cluster, |state| state.certificates = Some(cached));
     }
 }

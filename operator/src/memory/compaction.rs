@@ -29,7 +29,7 @@ pub(super) struct CompactionTracker {
 impl ReconcileMemory {
     /// Records each database's in-use size and returns whether any has shrunk recently.
     #[must_use]
-    pub fn track_sizes_and_detect_compaction(
+    pub(crate) fn track_sizes_and_detect_compaction(
         &self,
         cluster: &EtcdCluster,
         databases: &BTreeMap<u32, DatabaseStatus>,

@@ -49,7 +49,7 @@ fn member_count(cluster: &EtcdCluster) -> usize {
 impl ReconcileMemory {
     /// Returns the cached comparison result, or `NotAsked` if there is none or it has expired.
     #[must_use]
-    pub fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
+    pub(crate) fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
         self.with_cluster_memory(cluster, |state| {
             state.corruption.take_if(|it| {
                 it.since.elapsed() >= CORRUPTION_VERDICT_TTL
@@ -63,7 +63,11 @@ impl ReconcileMemory {
 
     /// Caches the result of comparing the members' data. If no comparison was made (`NotAsked`) or no member is corrupt
     /// (`Nobody`), clears the cache instead, so that the next CORRUPT alarm leads to a new comparison.
-    pub fn store_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
+    pub(crate) fn store_corruption_verdict(
+        &self,
+        cluster: &EtcdCluster,
+        corruption: &CorruptionVerdict,
+    ) {
         self.with_cluster_memory(cluster, |state| match corruption {
             CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,
             _ => {

@@ -20,7 +20,7 @@ use std::{
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{ReconcileMemory, cluster_key};
+use super::ReconcileMemory;
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// Time that a restarted member has to become healthy before the restart counts as failed. It normally takes seconds.
@@ -205,33 +205,6 @@ impl ReconcileMemory {
             state.is_rollout_edited = has_outdated_pods && (state.is_rollout_edited || is_edited);
             state.is_rollout_edited
         })
-    }
-
-    /// Requests permission to restart the cluster's outdated pods. Returns `None` if granted, or else the reason to
-    /// wait. Restarts that apply a user's edit (`is_edited`) are always permitted.
-    #[must_use]
-    pub fn acquire_rollout_slot_or_wait_reason(
-        &self,
-        cluster: &EtcdCluster,
-        outdated_pod_count: usize,
-        is_edited: bool,
-    ) -> Option<String> {
-        let key = cluster_key(cluster);
-        if self.track_whether_user_edit_is_pending(cluster, outdated_pod_count > 0, is_edited) {
-            self.rollout.release_slot(&key);
-            return None;
-        }
-        let reason = self.rollout.why_upgrade_restart_must_wait(&key);
-        if reason.is_none() {
-            self.rollout.assign_slot_with_restarted_member(&key, None);
-        }
-        reason
-    }
-
-    /// Ends the cluster's turn to restart members after an operator upgrade, so that another cluster can start.
-    pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
-        self.track_whether_user_edit_is_pending(cluster, false, false);
-        self.rollout.release_slot(&cluster_key(cluster));
     }
 }
 

@@ -45,7 +45,7 @@ pub use corruption::CorruptionVerdict;
 pub(crate) use drain::MIN_SERVING_LABEL_REWRITE_INTERVAL;
 pub use fleet_rollout::RolloutLimits;
 pub(crate) use fleet_rollout::{FleetRolloutLimiter, RestartedMemberAwaitingHealth};
-pub use users::UserSyncOutcome;
+pub(crate) use users::UserSyncOutcome;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -61,7 +61,7 @@ use tokio::sync::OnceCell;
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// In-memory state of all clusters, kept between reconciles to avoid repeated requests.
-pub struct ReconcileMemory {
+pub(crate) struct ReconcileMemory {
     alive: Store<EtcdCluster>,
     /// The state of each cluster, boxed to save memory, because about half of a `BTreeMap`'s slots are empty.
     clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterReconcileMemory>>>,
@@ -96,7 +96,8 @@ struct ClusterReconcileMemory {
 impl ReconcileMemory {
     /// Creates an empty memory. A cluster's state is dropped once the cluster is no longer in `cluster_cache`.
     #[must_use]
-    pub fn new(cluster_cache: Store<EtcdCluster>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn new(cluster_cache: Store<EtcdCluster>) -> Self {
         Self::with_fleet_rollout(cluster_cache, FleetRolloutLimiter::default())
     }
 

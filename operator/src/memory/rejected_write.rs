@@ -21,7 +21,7 @@ impl ReconcileMemory {
     /// Returns `(attempted operation, error message)` if the API server just rejected a write for this cluster. Returns
     /// `None` if the spec has changed since.
     #[must_use]
-    pub fn recently_rejected_write_and_error(
+    pub(crate) fn recently_rejected_write_and_error(
         &self,
         cluster: &EtcdCluster,
     ) -> Option<(String, String)> {
@@ -34,7 +34,7 @@ impl ReconcileMemory {
     }
 
     /// Records that the API server rejected a write. `write` is `(attempted operation, error message)`.
-    pub fn record_rejected_write(&self, cluster: &EtcdCluster, write: (String, String)) {
+    pub(crate) fn record_rejected_write(&self, cluster: &EtcdCluster, write: (String, String)) {
         let spec = DesiredStateFingerprint::from_cluster(cluster);
         let rejected = RejectedKubernetesWrite { spec, write, at: Instant::now() };
         self.with_cluster_memory(cluster, |state| state.rejected = Some(Box::new(rejected)));

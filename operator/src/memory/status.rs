@@ -53,7 +53,7 @@ impl ReconcileMemory {
     /// Returns the status at the start of a reconcile. This is the status of the cached `cluster`, unless the operator
     /// has written a newer status that the cache does not show yet.
     #[must_use]
-    pub fn status_at_reconcile_start(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
+    pub(crate) fn status_at_reconcile_start(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
         self.with_cluster_memory(cluster, |state| {
             state.status.is_concurrent = false;
             let written = &mut state.status.written;
@@ -65,7 +65,7 @@ impl ReconcileMemory {
 
     /// Remembers the `status` that the operator just wrote. Later reconciles use this copy until the watch cache has a
     /// newer version of `cluster`.
-    pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
+    pub(crate) fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
         self.with_cluster_memory(cluster, |state| {
             state.status.written = Some(LastWrittenStatus { seen, status });
@@ -110,7 +110,7 @@ impl ReconcileMemory {
 
     /// Records a status that a background task wrote. A running reconcile may have read the status before this write,
     /// so it calls [`Self::take_status_written_in_background`] to replace its stale copy.
-    pub fn record_status_from_background_task(
+    pub(crate) fn record_status_from_background_task(
         &self,
         cluster: &EtcdCluster,
         status: EtcdClusterStatus,
@@ -121,7 +121,7 @@ impl ReconcileMemory {
 
     /// Returns the status that a background task wrote during the current reconcile, if any. Later calls return `None`.
     #[must_use]
-    pub fn take_status_written_in_background(
+    pub(crate) fn take_status_written_in_background(
         &self,
         cluster: &EtcdCluster,
     ) -> Option<EtcdClusterStatus> {
@@ -133,13 +133,13 @@ impl ReconcileMemory {
     }
 
     #[must_use]
-    pub fn time_since_status_write(&self, cluster: &EtcdCluster) -> Option<Duration> {
+    pub(crate) fn time_since_status_write(&self, cluster: &EtcdCluster) -> Option<Duration> {
         self.with_cluster_memory(cluster, |state| Some(state.status.written_at?.elapsed()))
     }
 
     /// Remembers the EtcdCluster that the API server just returned, because it may be newer than the copy in the watch
     /// cache.
-    pub fn record_cluster_from_api_server(&self, cluster: &EtcdCluster) {
+    pub(crate) fn record_cluster_from_api_server(&self, cluster: &EtcdCluster) {
         let response = RecentEtcdClusterResponse {
             spec: DesiredStateFingerprint::from_cluster(cluster),
             annotations_hash: cluster.hash_request_annotations(),
@@ -153,7 +153,7 @@ impl ReconcileMemory {
     /// Returns the status of the EtcdCluster as the API server last returned it. Returns `None` if there has been no
     /// such response within `LIVE_STATUS_REUSE_PERIOD`.
     #[must_use]
-    pub fn recent_status_from_api_server(
+    pub(crate) fn recent_status_from_api_server(
         &self,
         cluster: &EtcdCluster,
     ) -> Option<EtcdClusterStatus> {
@@ -162,14 +162,14 @@ impl ReconcileMemory {
 
     /// Returns the `resourceVersion` from the last API server response, unless that is older than `LIVE_STATUS_REUSE_PERIOD`.
     #[must_use]
-    pub fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
+    pub(crate) fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
         self.read_recent_api_response(cluster, |response| response.version.clone())?
     }
 
     /// Whether a recent API server response confirms that the spec, the `etcd.etcd.io/` annotations and the operator
     /// shard of the cached `cluster` are still current.
     #[must_use]
-    pub fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
+    pub(crate) fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
         let spec = DesiredStateFingerprint::from_cluster(cluster);
         let annotations_hash = cluster.hash_request_annotations();
         let is_same = |it: &RecentEtcdClusterResponse| {

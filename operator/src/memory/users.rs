@@ -22,7 +22,7 @@ pub(super) struct LastUserSync {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UserSyncOutcome {
+pub(crate) enum UserSyncOutcome {
     /// There are no EtcdUsers, and etcd has no users.
     Nobody,
     /// etcd's users match the EtcdUsers.
@@ -35,7 +35,7 @@ impl ReconcileMemory {
     /// Whether syncing etcd's users can be skipped, because the last sync is recent and its inputs have not changed.
     /// `fingerprint` is the hash of the current inputs.
     #[must_use]
-    pub fn can_skip_user_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+    pub(crate) fn can_skip_user_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster_memory(cluster, |state| {
             let known = state.users.as_ref().filter(|it| it.fingerprint == fingerprint);
             known.is_some_and(|it| Instant::now() < it.until)
@@ -43,7 +43,7 @@ impl ReconcileMemory {
     }
 
     /// Records the result of a check of the users, which determines when the next one is due.
-    pub fn record_user_sync(
+    pub(crate) fn record_user_sync(
         &self,
         cluster: &EtcdCluster,
         fingerprint: u64,

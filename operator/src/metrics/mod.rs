@@ -24,7 +24,6 @@ use prometheus_client::{
     registry::Registry,
 };
 
-pub use crate::backend::http_server::PROMETHEUS_CONTENT_TYPE;
 use crate::{
     api::{EtcdCluster, EtcdClusterStatus},
     cluster::identity::ClusterKey,
@@ -36,7 +35,6 @@ use crate::{
 use clusters::ClusterMetricsCollector;
 use controllers::QueueAndCacheMetricsCollector;
 pub(crate) use controllers::{CacheSyncState, QueueGauges};
-pub use requests::CountRequestsLayer;
 
 /// The operator's overall state, as reported by `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -61,7 +59,7 @@ impl OperatorReadinessState {
 
 /// A missing or outdated CRD that limits what the operator can do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CrdProblem {
+pub(crate) struct CrdProblem {
     /// Description of the problem and how to fix it.
     pub why: String,
     /// Whether a CRD is missing entirely, which makes the operator unready.
@@ -165,7 +163,7 @@ impl Metrics {
     }
 
     #[must_use]
-    pub fn crd_problem(&self) -> Option<CrdProblem> {
+    pub(crate) fn crd_problem(&self) -> Option<CrdProblem> {
         self.0.crd_problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -10,17 +10,17 @@ use tower::{Layer, Service};
 use super::{Metrics, RequestLabels};
 
 #[derive(Clone, Debug)]
-pub struct CountRequestsLayer(Metrics);
+pub(crate) struct CountRequestsLayer(Metrics);
 
 #[derive(Clone, Debug)]
-pub struct CountRequestsService<S> {
+pub(crate) struct CountRequestsService<S> {
     inner: S,
     metrics: Metrics,
 }
 
 impl Metrics {
     #[must_use]
-    pub fn request_counter_layer(&self) -> CountRequestsLayer {
+    pub(crate) fn request_counter_layer(&self) -> CountRequestsLayer {
         CountRequestsLayer(self.clone())
     }
 }

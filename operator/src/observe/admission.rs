@@ -25,7 +25,7 @@ use crate::{
 /// Creates the pod and PVC of member `ordinal` as a dry run, and returns the API server's rejection, if any. Skips the
 /// PVC if it already exists (`has_claim`). Returns `None` if the objects are admitted, or if the dry run is
 /// inconclusive, for example because the operator lacks permission.
-pub async fn dry_run_pod_and_claim_admission(
+pub(crate) async fn dry_run_pod_and_claim_admission(
     kube: &Client,
     identity: &ClusterIdentity,
     set: &StatefulSet,

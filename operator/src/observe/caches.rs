@@ -81,7 +81,7 @@ pub struct ClusterObjects {
 pub struct CachesClosed;
 
 /// The future returned by [`ObjectCaches::wait_until_synced`]. It fails when the operator is shutting down.
-pub type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
+pub(crate) type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
 
 impl ClusterIndexes {
     /// Builds the indexes once from the current content of `caches`. They do not follow later changes.
@@ -96,7 +96,7 @@ impl ClusterIndexes {
 impl ObjectCaches {
     /// Returns a future that completes once the required caches have synced. Call this once and give each waiter a
     /// clone of the future, because kube wakes only the last task that waits on a store.
-    pub fn wait_until_synced(&self) -> CachesSynced {
+    pub(crate) fn wait_until_synced(&self) -> CachesSynced {
         let stores = self.clone();
         let filled = async move {
             let all = futures::try_join!(
@@ -176,7 +176,7 @@ impl ObjectCaches {
 
     /// Returns the state of the backup or restore pod called `name`, if this cluster owns that pod.
     #[must_use]
-    pub fn agent_pod(&self, name: &str, identity: &ClusterIdentity) -> Option<AgentPod> {
+    pub(crate) fn agent_pod(&self, name: &str, identity: &ClusterIdentity) -> Option<AgentPod> {
         let pod = get_cached_arc(&self.pods, name, &identity.namespace)?;
         views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
@@ -220,7 +220,7 @@ impl ObjectCaches {
 
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     #[must_use]
-    pub fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
+    pub(crate) fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
         self.latest_backups.is_backup_running(identity)
     }
 
@@ -290,12 +290,6 @@ impl ObjectCaches {
         Some(clone_cached_object(&self.policies, &identity.name, &identity.namespace))
     }
 
-    /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
-    #[must_use]
-    pub fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
-        ClusterIndexes::from_current_objects(self).etcd_users_within_cluster_limit(identity)
-    }
-
     pub(crate) fn has_config_map(&self, name: &str, namespace: &str) -> bool {
         self.config_maps.get(&ObjectRef::new(name).within(namespace)).is_some()
     }
@@ -311,7 +305,7 @@ impl ObjectCaches {
 
     /// The members' pods, by ordinal.
     #[must_use]
-    pub fn member_pods(&self, identity: &ClusterIdentity) -> BTreeMap<u32, PodView> {
+    pub(crate) fn member_pods(&self, identity: &ClusterIdentity) -> BTreeMap<u32, PodView> {
         let namespace = identity.namespace.as_str();
         views::pod_views(identity, |name| get_cached_arc(&self.pods, name, namespace))
     }

@@ -32,7 +32,7 @@ const LOGIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_POOLED_CONNECTIONS: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
-pub enum MemberEndpoint<'a> {
+pub(crate) enum MemberEndpoint<'a> {
     /// A managed member, reached at its pod's IP address.
     Pod(&'a PodView),
     /// An external member, reached at its client URL.
@@ -43,7 +43,7 @@ pub enum MemberEndpoint<'a> {
 ///
 /// Connections are keyed by pod UID, so a recreated pod never reuses its predecessor's connection.
 #[derive(Clone, Default)]
-pub struct ConnectionPool {
+pub(crate) struct ConnectionPool {
     /// Connections keyed by pod UID, or by URL for external members.
     by_endpoint: Arc<Mutex<BTreeMap<String, PooledConnection>>>,
     tls: Option<TlsClient>,
@@ -69,7 +69,7 @@ impl ConnectionPool {
     /// Returns a handle to the same pool that uses one cluster's TLS settings. If `allows_plaintext` is true, a failed
     /// TLS connection to a member is retried in plaintext.
     #[must_use]
-    pub fn with_tls(&self, tls: Option<TlsClient>, allows_plaintext: bool) -> Self {
+    pub(crate) fn with_tls(&self, tls: Option<TlsClient>, allows_plaintext: bool) -> Self {
         Self { tls, may_be_plain: allows_plaintext, ..self.clone() }
     }
 
@@ -109,7 +109,7 @@ impl ConnectionPool {
 
     /// Sets the namespace and domain for resolving short host names, which external members may advertise.
     #[must_use]
-    pub fn with_search_domain(self, namespace: &str, domain: &str) -> Self {
+    pub(crate) fn with_search_domain(self, namespace: &str, domain: &str) -> Self {
         Self { search_domain: Some(format!("{namespace}.svc.{domain}")), ..self }
     }
 
@@ -133,7 +133,7 @@ impl ConnectionPool {
     ///
     /// # Errors
     /// A user-facing message if the pod is unreachable.
-    pub async fn connect_to_pod(
+    pub(crate) async fn connect_to_pod(
         &self,
         dial: &dyn Dial,
         pod: &PodView,
@@ -155,7 +155,7 @@ impl ConnectionPool {
     ///
     /// # Errors
     /// A user-facing message if the member is unreachable.
-    pub async fn connect(
+    pub(crate) async fn connect(
         &self,
         dial: &dyn Dial,
         endpoint: MemberEndpoint<'_>,
@@ -170,7 +170,11 @@ impl ConnectionPool {
     ///
     /// # Errors
     /// A user-facing message if the member is unreachable.
-    pub async fn connect_to_url(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
+    pub(crate) async fn connect_to_url(
+        &self,
+        dial: &dyn Dial,
+        url: &str,
+    ) -> Result<MemberClient, String> {
         match self.connect_and_log_in(dial, url).await? {
             (_, LoginOutcome::Rejected) => Err(StatusRequestError::LoginRejected.to_string()),
             // Without a login, the member may still report its status.
@@ -322,7 +326,7 @@ impl ConnectionPool {
     }
 
     /// Drops the connection to a pod after a failure, so that the next use dials again.
-    pub fn evict_pod_connection(&self, pod: &PodView) {
+    pub(crate) fn evict_pod_connection(&self, pod: &PodView) {
         self.lock().remove(&pod.uid);
     }
 

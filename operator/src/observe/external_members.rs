@@ -92,7 +92,7 @@ impl ExternalMembers {
         }
     }
 
-    pub fn reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
+    pub(crate) fn reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.answers.values().flatten()
     }
 

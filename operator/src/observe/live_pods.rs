@@ -11,7 +11,7 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 use super::{PodView, views};
 use crate::cluster::identity::ClusterIdentity;
 
-pub async fn list_live_pods(
+pub(crate) async fn list_live_pods(
     kube: &Client,
     identity: &ClusterIdentity,
 ) -> Result<BTreeMap<u32, PodView>, kube::Error> {

@@ -26,7 +26,7 @@ use crate::{
 type StatusResult = Result<(MemberStatusResponse, DatabaseStatus), StatusRequestError>;
 
 /// Adds each member's status and the cluster's membership to `observed`.
-pub async fn observe_etcd_members(
+pub(crate) async fn observe_etcd_members(
     identity: &ClusterIdentity,
     mut observed: Observed,
     dial: &dyn Dial,
@@ -150,7 +150,10 @@ async fn scrape_last_archived_revision(pod: &LogArchiverPodView, dial: &dyn Dial
 
 /// Returns the ordinals of the members that are receiving a Raft snapshot. The planner uses this to avoid removing a
 /// slow learner that is still making progress.
-pub async fn members_receiving_snapshot(observed: &Observed, dial: &dyn Dial) -> BTreeSet<u32> {
+pub(crate) async fn members_receiving_snapshot(
+    observed: &Observed,
+    dial: &dyn Dial,
+) -> BTreeSet<u32> {
     let metrics =
         scrape_metrics_by_ordinal(observed, dial, [SNAPSHOT_RECEIVE_METRIC]).await.into_iter();
     let receiving = metrics.filter(|(_, [inflight])| inflight.is_some_and(|it| it > 0));

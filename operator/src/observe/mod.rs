@@ -54,20 +54,22 @@ use crate::{
     tls::CertificatesState,
 };
 
-pub use admission::dry_run_pod_and_claim_admission;
+pub(crate) use admission::dry_run_pod_and_claim_admission;
 pub use backups::{
     ObservedBackupState,
-    agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view},
+    agents::{AgentPod, AgentState},
     archiver::{ContinuousBackupView, LogArchiverPodView},
-    backup_record::{
-        LatestBackup, PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, PRE_UPGRADE_BACKUP_ANNOTATION,
-        PreUpgradeBackup,
-    },
+    backup_record::{LatestBackup, PreUpgradeBackup},
     drills::DrillCluster,
     latest_backup::LatestBackupTracker,
-    pre_restore_backup::{PRE_RESTORE_BACKUP_ANNOTATION, PreRestoreBackupProgress},
-    restore_source::RestoreRequestResolver,
+    pre_restore_backup::PreRestoreBackupProgress,
     restores::{InPlaceRestoreRequest, RestoreView},
+};
+pub(crate) use backups::{
+    agents::agent_pod_view,
+    backup_record::{PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, PRE_UPGRADE_BACKUP_ANNOTATION},
+    pre_restore_backup::PRE_RESTORE_BACKUP_ANNOTATION,
+    restore_source::RestoreRequestResolver,
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
@@ -76,9 +78,10 @@ pub(crate) use backups::{
     restore_annotation::OUTAGE_START_TIME_PREFIX,
     restores::{describe_restore_rejection, first_member_data_dir, has_member_0_been_restored},
 };
+pub(crate) use caches::CachesSynced;
 pub(crate) use caches::fetch_uncached_objects;
-pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};
-pub use connections::{ConnectionPool, MemberEndpoint};
+pub use caches::{CachesClosed, ClusterObjects, ObjectCaches};
+pub(crate) use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
 pub use external_members::ExternalMembers;
 pub(crate) use external_members::{
@@ -92,20 +95,20 @@ pub use join_target::{
 };
 pub(crate) use kubernetes::KubernetesObserver;
 pub(crate) use leader_connections::is_leader_connected_to_all_voters;
-pub use live_pods::list_live_pods;
-pub use members::{members_receiving_snapshot, observe_etcd_members};
+pub(crate) use live_pods::list_live_pods;
+pub(crate) use members::{members_receiving_snapshot, observe_etcd_members};
 pub(crate) use nodes::{read_zone_of_node, why_anti_affinity_leaves_no_room};
-pub use packed::{CompressedObject, ObjectCompressor};
+pub use packed::CompressedObject;
+pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
 pub use restart_marks::RestartMarks;
 pub(crate) use retained_claims::claims_of_last_members;
 pub use seeds::DataDirSeedPodView;
-pub use unowned::{
-    DeletedClusterWithRetainedPvcs, UnownedObject, find_unowned_objects, find_unowned_pods,
-};
+pub use unowned::{DeletedClusterWithRetainedPvcs, UnownedObject};
 pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
+pub(crate) use unowned::{find_unowned_objects, find_unowned_pods};
 pub(crate) use views::{is_owned_by, minimum_pvc_size, pvc_capacity, requested_storage_size};
-pub use volume_topology::{
+pub(crate) use volume_topology::{
     forget_deleted_volumes, lookup_volume_reachability, observe_volume_reachability,
 };
 
@@ -283,7 +286,7 @@ pub struct PodView {
 
 impl PodView {
     #[must_use]
-    pub fn is_running_and_not_deleted(&self) -> bool {
+    pub(crate) fn is_running_and_not_deleted(&self) -> bool {
         self.running && !self.terminating
     }
 
@@ -305,7 +308,7 @@ impl PodView {
 
     /// Whether the etcd container has ever run, in which case its volume may hold data.
     #[must_use]
-    pub fn has_run(&self) -> bool {
+    pub(crate) fn has_run(&self) -> bool {
         self.running || self.started.is_some() || self.last_exit.is_some() || self.restarts > 0
     }
 }
@@ -447,7 +450,7 @@ impl Membership {
 
     /// Whether the cluster had a quorum during this observation, as shown by a successful linearizable read.
     #[must_use]
-    pub fn is_quorum_confirmed(&self) -> bool {
+    pub(crate) fn is_quorum_confirmed(&self) -> bool {
         matches!(self, Self::Known { .. } | Self::Withheld)
     }
 }

@@ -43,7 +43,7 @@ struct SharedCompressorState {
 
 /// Compresses objects of one kind, using the first object as the dictionary.
 #[derive(Debug, Default)]
-pub struct ObjectCompressor {
+pub(crate) struct ObjectCompressor {
     common: OnceLock<Arc<SharedCompressorState>>,
     count: AtomicU64,
 }
@@ -53,7 +53,7 @@ impl ObjectCompressor {
     ///
     /// # Panics
     /// Never: serialization fails only for maps with non-string keys, which Kubernetes types do not have.
-    pub fn pack<K: Resource<DynamicType = ()> + Serialize>(
+    pub(crate) fn pack<K: Resource<DynamicType = ()> + Serialize>(
         &self,
         object: &K,
     ) -> CompressedObject<K> {
@@ -86,7 +86,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObj
     /// # Panics
     /// Never: the JSON was serialized from the same type.
     #[must_use]
-    pub fn unpack(&self) -> K {
+    pub(crate) fn unpack(&self) -> K {
         let dictionary = &self.common.dictionary;
         let text = lz4_flex::block::decompress_size_prepended_with_dict(&self.packed, dictionary);
         let text = text.expect("packed data decompresses");

@@ -70,14 +70,14 @@ impl Observed {
     }
 
     /// Returns the status responses of all members, including external ones.
-    pub fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
+    pub(crate) fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.reports.values().flatten().chain(self.external_members.reports())
     }
 
     /// Returns the pods and status responses of the responding voters that this operator runs. The leader comes first,
     /// because it can serve requests without forwarding them.
     #[must_use]
-    pub fn responding_voters(&self) -> Vec<(&PodView, &MemberStatusResponse)> {
+    pub(crate) fn responding_voters(&self) -> Vec<(&PodView, &MemberStatusResponse)> {
         let leader = self.leader();
         let reports = self.reports.iter();
         let responding =
@@ -94,7 +94,9 @@ impl Observed {
 
     /// Returns all voters that responded, including external ones, with their endpoints. The leader comes first.
     #[must_use]
-    pub fn responding_voter_endpoints(&self) -> Vec<(MemberEndpoint<'_>, &MemberStatusResponse)> {
+    pub(crate) fn responding_voter_endpoints(
+        &self,
+    ) -> Vec<(MemberEndpoint<'_>, &MemberStatusResponse)> {
         let ours = self.responding_voters().into_iter();
         let ours = ours.map(|(pod, report)| (MemberEndpoint::Pod(pod), report));
         let others = self.external_members.answers.iter().filter_map(|(url, answer)| {
@@ -108,7 +110,7 @@ impl Observed {
     }
 
     #[must_use]
-    pub fn member_status_by_id(&self, id: u64) -> Option<&MemberStatus> {
+    pub(crate) fn member_status_by_id(&self, id: u64) -> Option<&MemberStatus> {
         let id = format!("{id:x}");
         self.status.members.iter().find(|member| member.id == id)
     }
@@ -140,7 +142,7 @@ impl Observed {
     }
 
     /// Returns the external members listed in `status.members`, whether or not they currently respond.
-    pub fn external_members_in_status(
+    pub(crate) fn external_members_in_status(
         &self,
         identity: &ClusterIdentity,
     ) -> impl Iterator<Item = &MemberStatus> {
@@ -163,7 +165,7 @@ impl Observed {
 
     /// Returns a user-facing explanation of why the member with this ordinal is not responding.
     #[must_use]
-    pub fn unresponsive_reason(&self, ordinal: u32) -> String {
+    pub(crate) fn unresponsive_reason(&self, ordinal: u32) -> String {
         let Some(pod) = self.pods.get(&ordinal) else {
             let (mut unowned, suffix) = (self.unowned_objects.iter(), format!("-{ordinal}"));
             let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
@@ -258,7 +260,7 @@ impl Observed {
 
     /// Returns a user-facing explanation of why an external member is not responding.
     #[must_use]
-    pub fn why_external_member_is_unresponsive(&self, member: &Member) -> String {
+    pub(crate) fn why_external_member_is_unresponsive(&self, member: &Member) -> String {
         let mut answers =
             member.client_urls.iter().map(|url| (url, self.external_members.answers.get(url)));
         match answers.next() {
@@ -275,7 +277,7 @@ impl Observed {
 
     /// Returns the ID of the leader reported in the highest term.
     #[must_use]
-    pub fn leader(&self) -> Option<u64> {
+    pub(crate) fn leader(&self) -> Option<u64> {
         let leaders = self.all_reports().filter_map(|report| Some((report.term, report.leader?)));
         leaders.max_by_key(|(term, _)| *term).map(|(_, leader)| leader)
     }

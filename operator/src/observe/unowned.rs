@@ -135,7 +135,7 @@ pub struct DeletedClusterWithRetainedPvcs {
 ///
 /// `was_just_written` recognizes the operator's own objects that are not in the caches yet. Its argument is the kind
 /// and name, such as `Service demo`.
-pub async fn find_unowned_objects(
+pub(crate) async fn find_unowned_objects(
     kube: &Client,
     desired: &Desired,
     live: &LiveObjects,
@@ -165,7 +165,7 @@ pub async fn find_unowned_objects(
 
 /// Finds pods of other owners that have taken the name of a missing member pod. The StatefulSet cannot create the
 /// member pod while its name is taken. Tools that restore a namespace leave such pods behind.
-pub async fn find_unowned_pods(
+pub(crate) async fn find_unowned_pods(
     kube: &Client,
     identity: &ClusterIdentity,
     missing_ordinals: &[u32],

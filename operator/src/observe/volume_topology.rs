@@ -20,7 +20,7 @@ impl ClaimView {
 
 /// Finds the pods that cannot be scheduled because of their volume, and records in each PVC's view whether any node can
 /// still mount the volume. Makes no API calls in a healthy cluster.
-pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
+pub(crate) async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
     for ordinal in ordinals_of_pvcs_that_block_scheduling(observed) {
         if let Some(claim) = observed.claims.get_mut(&ordinal)
             && claim.home == VolumeReachability::Unknown
@@ -51,7 +51,7 @@ fn is_unschedulable_due_to_volume(node: Option<&str>, problem: Option<&str>) -> 
 }
 
 /// Removes the names of PersistentVolumes that no longer exist from `names`.
-pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
+pub(crate) async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let mut existing = Vec::new();
     for name in names.drain(..) {
@@ -79,7 +79,7 @@ pub(super) async fn verify_volume_retention(kube: &Client, observed: &mut Observ
 }
 
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
-pub async fn lookup_volume_reachability(kube: &Client, volume: &str) -> VolumeReachability {
+pub(crate) async fn lookup_volume_reachability(kube: &Client, volume: &str) -> VolumeReachability {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let volume = match find_by_name(&volumes, volume).await {
         Ok(Some(volume)) => volume,

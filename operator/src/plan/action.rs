@@ -154,7 +154,7 @@ pub enum RemovalReason {
 
 impl Action {
     #[must_use]
-    pub fn event_reason(&self) -> &'static str {
+    pub(crate) fn event_reason(&self) -> &'static str {
         match self {
             Self::AddLearner { .. } => "MemberAdded",
             Self::Promote { .. } => "MemberPromoted",
@@ -210,7 +210,7 @@ impl RestartReason {
     }
 
     #[must_use]
-    pub fn event_reason(self) -> &'static str {
+    pub(crate) fn event_reason(self) -> &'static str {
         match self {
             Self::Outdated => "OutdatedPodRestarted",
             Self::Requested => "PodRestarted",

@@ -58,22 +58,22 @@ impl QuorumSafetyChecker {
     }
 
     #[must_use]
-    pub fn voter_count(&self) -> usize {
+    pub(crate) fn voter_count(&self) -> usize {
         self.voters.len()
     }
 
     #[must_use]
-    pub fn is_healthy(&self, id: u64) -> bool {
+    pub(crate) fn is_healthy(&self, id: u64) -> bool {
         self.voters.get(&id).copied().unwrap_or(false)
     }
 
-    pub fn unhealthy_voters(&self) -> impl Iterator<Item = u64> + '_ {
+    pub(crate) fn unhealthy_voters(&self) -> impl Iterator<Item = u64> + '_ {
         self.voters.iter().filter(|(_, healthy)| !**healthy).map(|(id, _)| *id)
     }
 
     /// Whether a majority of the voters is healthy.
     #[must_use]
-    pub fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         self.healthy_count() >= quorum_size(self.voter_count())
     }
 
@@ -81,7 +81,7 @@ impl QuorumSafetyChecker {
     ///
     /// # Errors
     /// Fails if the remaining healthy voters would be no quorum.
-    pub fn check_removal(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
+    pub(crate) fn check_removal(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         let leaving = usize::from(self.voters.contains_key(&id));
         let sound = usize::from(self.is_healthy(id));
         Self::check_quorum(self.healthy_count() - sound, self.voter_count() - leaving)
@@ -91,7 +91,7 @@ impl QuorumSafetyChecker {
     ///
     /// # Errors
     /// Fails if the healthy voters, including the new one, would be no quorum.
-    pub fn check_promotion(&self) -> Result<(), TooFewHealthyVotersError> {
+    pub(crate) fn check_promotion(&self) -> Result<(), TooFewHealthyVotersError> {
         Self::check_quorum(self.healthy_count() + 1, self.voter_count() + 1)
     }
 
@@ -99,7 +99,9 @@ impl QuorumSafetyChecker {
     ///
     /// # Errors
     /// Fails if the voters that are healthy now would not be a majority after one more voter is added.
-    pub fn check_can_promote_unresponsive_learner(&self) -> Result<(), TooFewHealthyVotersError> {
+    pub(crate) fn check_can_promote_unresponsive_learner(
+        &self,
+    ) -> Result<(), TooFewHealthyVotersError> {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
 
@@ -109,7 +111,7 @@ impl QuorumSafetyChecker {
     ///
     /// # Errors
     /// Fails if the voter has a leader and another voter is unhealthy.
-    pub fn check_restart(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
+    pub(crate) fn check_restart(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         let others = self.voter_count() - usize::from(self.voters.contains_key(&id));
         let sound = self.healthy_count() - usize::from(self.is_healthy(id));
         if !self.with_leader.contains(&id) || sound == others {
@@ -122,7 +124,7 @@ impl QuorumSafetyChecker {
     /// voter that does report a leader still counts towards quorum, so it may be restarted only if all other voters
     /// report a leader too.
     #[must_use]
-    pub fn can_restart_unhealthy_voter(&self, id: u64) -> bool {
+    pub(crate) fn can_restart_unhealthy_voter(&self, id: u64) -> bool {
         !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()
     }
 
@@ -130,7 +132,7 @@ impl QuorumSafetyChecker {
     ///
     /// # Errors
     /// Fails if [`Self::check_restart`] fails, or if the other healthy voters would not be a majority.
-    pub fn check_indefinite_stop(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
+    pub(crate) fn check_indefinite_stop(&self, id: u64) -> Result<(), TooFewHealthyVotersError> {
         self.check_restart(id)?;
         let healthy = self.healthy_count() - usize::from(self.is_healthy(id));
         Self::check_quorum(healthy, self.voter_count())

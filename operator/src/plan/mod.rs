@@ -72,11 +72,9 @@ pub(crate) use storage::{
 pub use task::{BackupReason, Task};
 pub use waiting::Waiting;
 
-pub use crate::{
-    cluster::quorum::quorum_size,
-    resources::{
-        kept_template::TemplateRepair, placement::PreferredPlace, seed_pod::InitialCluster,
-    },
+pub(crate) use crate::cluster::quorum::quorum_size;
+pub use crate::resources::{
+    kept_template::TemplateRepair, placement::PreferredPlace, seed_pod::InitialCluster,
 };
 use crate::{
     etcd::{LOGIN_REQUIRED_MESSAGE, Member},

@@ -90,7 +90,7 @@ impl Plan {
 
     /// Returns the precondition for stopping all pods at once, if the plan does that.
     #[must_use]
-    pub fn precondition_for_stopping_pods(
+    pub(crate) fn precondition_for_stopping_pods(
         &self,
         desired: &Desired,
         observed: &Observed,

@@ -42,7 +42,7 @@ pub(super) fn tls_status(desired: &Desired, observed: &Observed) -> Option<TlsSt
 /// Returns whether peer connections use TLS, according to the membership. Falls back to the previous status, then to
 /// the members' configuration files, then to the desired state.
 #[must_use]
-pub fn current_peer_tls_mode(desired: &Desired, observed: &Observed) -> PeerConnections {
+pub(crate) fn current_peer_tls_mode(desired: &Desired, observed: &Observed) -> PeerConnections {
     let identity = &desired.identity;
     let from_etcd = observed.membership.members().map(|members| {
         let urls = members.iter().flat_map(|member| &member.peer_urls);

@@ -42,10 +42,10 @@ use crate::{
 pub use crate::api::{AVAILABLE, DEGRADED, PROGRESSING, READY};
 pub(crate) use client_service::client_service_problem;
 pub(crate) use conditions::{new_condition, set_transition_times};
-pub use connections::current_peer_tls_mode;
+pub(crate) use connections::current_peer_tls_mode;
 use mismatch::SpecMismatch;
 pub(crate) use stopped::{QuorumLossEvidence, has_ready_voter};
-pub use stopped::{has_unreported_quorum_loss, quorum_lost_status};
+
 pub use transitions::{Transition, transitions};
 
 /// Computes the cluster's status at the end of a reconcile.
@@ -304,7 +304,7 @@ fn is_member_responding(observed: &Observed, id: &str) -> bool {
 
 /// Whether the status says that etcd serves requests. Also true if only the client Service lacks an endpoint.
 #[must_use]
-pub fn is_available(status: &EtcdClusterStatus) -> bool {
+pub(crate) fn is_available(status: &EtcdClusterStatus) -> bool {
     status.reports_quorum()
 }
 
@@ -326,7 +326,7 @@ pub fn is_equal_ignoring_progressing_text(
 }
 
 #[must_use]
-pub fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+pub(crate) fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     let leave_out = |status: &mut EtcdClusterStatus| {
         status.members.iter_mut().for_each(|it| it.message = None);
         status.restore.iter_mut().for_each(|it| it.message = None);

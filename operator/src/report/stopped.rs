@@ -118,7 +118,7 @@ pub(crate) fn has_ready_voter(
 
 /// Whether the status reports the cluster as available although too few voters are running for quorum.
 #[must_use]
-pub fn has_unreported_quorum_loss(
+pub(crate) fn has_unreported_quorum_loss(
     cluster: &impl AsRef<ClusterIdentity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
@@ -129,7 +129,7 @@ pub fn has_unreported_quorum_loss(
 
 /// Returns the previous status, updated to report quorum loss. The next full reconcile adds the details.
 #[must_use]
-pub fn quorum_lost_status(
+pub(crate) fn quorum_lost_status(
     cluster: &impl AsRef<ClusterIdentity>,
     previous: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,

@@ -11,7 +11,7 @@ use crate::k8s::quantity;
 /// Whether `live` has every field of `desired` with the same value. Extra fields in `live` are ignored, except in
 /// NetworkPolicy ingress rules, where an extra field changes which traffic is allowed.
 #[must_use]
-pub fn is_in_sync(live: &Value, desired: &Value) -> bool {
+pub(crate) fn is_in_sync(live: &Value, desired: &Value) -> bool {
     contains_desired_fields(live, desired)
         && contains_desired_fields(&desired["spec"]["ingress"], &live["spec"]["ingress"])
 }
@@ -94,7 +94,7 @@ pub(crate) fn pair_by_merge_key<'a>(
 /// Returns a copy of the `live` object without the list items that `desired` lacks, such as an injected container. Only
 /// lists with a merge key are filtered. Their remaining items are put in the order of `desired`.
 #[must_use]
-pub fn without_extra_list_items(live: &Value, desired: &Value) -> Value {
+pub(crate) fn without_extra_list_items(live: &Value, desired: &Value) -> Value {
     let (Value::Object(fields), Value::Object(_)) = (live, desired) else {
         return live.clone();
     };

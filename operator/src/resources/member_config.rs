@@ -56,7 +56,7 @@ pub fn config_files_for_existing_cluster(
 /// `initial-cluster`, each external member is listed under its ID, because its real name may not be unique. This is
 /// safe, because etcd compares only the URLs.
 #[must_use]
-pub fn config_files_with_external_members(
+pub(crate) fn config_files_with_external_members(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
@@ -118,7 +118,7 @@ pub fn config_file_with_force_new_cluster(
 /// By comparing this UID with the current pod's, the operator can tell whether the pod was recreated after the file was
 /// written. It cannot ask the member, which serves no requests at that stage of the recovery.
 #[must_use]
-pub fn with_pre_recovery_pod_uid(
+pub(crate) fn with_pre_recovery_pod_uid(
     mut files: BTreeMap<String, String>,
     pod_uid: &str,
 ) -> BTreeMap<String, String> {
@@ -137,7 +137,7 @@ pub fn config_with_startup_blocked(file: &str) -> String {
 /// Undoes [`config_with_startup_blocked`]: removes the invalid line from an etcd config `file`, so that the member can start
 /// again.
 #[must_use]
-pub fn config_with_startup_unblocked(file: &str) -> String {
+pub(crate) fn config_with_startup_unblocked(file: &str) -> String {
     file.replace(&format!("{CONFIG_LINE_TO_BLOCK_STARTUP}\n"), "")
 }
 
@@ -150,20 +150,24 @@ pub fn is_startup_blocked(file: &str) -> bool {
 
 /// Reads the UID of a member's previous pod from the comment that [`with_pre_recovery_pod_uid`] adds to a config file.
 #[must_use]
-pub fn previous_pod_uid_in_config(file: &str) -> Option<&str> {
+pub(crate) fn previous_pod_uid_in_config(file: &str) -> Option<&str> {
     setting_value(file, PREVIOUS_POD_UID_COMMENT_PREFIX)
 }
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
-pub fn with_existing_as_cluster_state(file: &str) -> String {
+pub(crate) fn with_existing_as_cluster_state(file: &str) -> String {
     file.replace(CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE)
 }
 
 /// Updates a member's etcd config `file` to the desired settings. Keeps the member's name, ID, `initial-cluster` and
 /// `initial-cluster-state`, and returns `None` if any of these is missing from `file`.
 #[must_use]
-pub fn config_with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
+pub(crate) fn config_with_desired_settings(
+    desired: &Desired,
+    ordinal: u32,
+    file: &str,
+) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
     let initial_cluster = setting_value(file, "initial-cluster")?;
     let state = [CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE]
@@ -190,7 +194,7 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
 /// Returns the new config `files`, but with the etcd settings of the currently deployed (`live`) files. Used while a
 /// rollout is postponed, because the new settings may not work with the old pod template.
 #[must_use]
-pub fn with_live_settings(
+pub(crate) fn with_live_settings(
     files: BTreeMap<String, String>,
     live: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
@@ -237,7 +241,7 @@ pub fn file_name(identity: &ClusterIdentity, ordinal: u32) -> String {
 }
 
 #[must_use]
-pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
+pub(crate) fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
     identity.ordinal_of_name(name.strip_suffix(".yaml")?)
 }
 
@@ -260,7 +264,7 @@ pub fn member_id(file: &str) -> Option<u64> {
 }
 
 #[must_use]
-pub fn peer_url(file: &str) -> Option<&str> {
+pub(crate) fn peer_url(file: &str) -> Option<&str> {
     setting_value(file, "initial-advertise-peer-urls")
 }
 

@@ -2,25 +2,25 @@
 //!
 //! Invariant: rendering has no side effects. The same desired state and planned changes always give identical objects.
 
-pub mod backup;
+pub(crate) mod backup;
 pub mod drift;
 pub(crate) mod join_secret;
 pub(crate) mod kept_template;
 pub mod member_annotation;
 pub mod member_config;
-pub mod network_policy;
+pub(crate) mod network_policy;
 pub(crate) mod placement;
 pub mod pod;
 pub mod rendering;
 pub(crate) mod seed_pod;
 pub mod services;
 pub mod stateful_set;
-pub mod tls;
+pub(crate) mod tls;
 pub(crate) mod user_metadata;
 
 use std::collections::BTreeMap;
 
-pub use pod::template_hash;
+pub(crate) use pod::template_hash;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -98,7 +98,7 @@ pub(crate) fn owner_reference(desired: &Desired) -> Value {
 
 /// The ConfigMap with every member's configuration file.
 #[must_use]
-pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value {
+pub(crate) fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",

@@ -18,13 +18,6 @@ use crate::{
     },
 };
 
-/// Renders the NetworkPolicy that restricts incoming connections to the members. Use this function when the operator's
-/// namespace is unknown: the policy admits operator pods from any namespace.
-#[must_use]
-pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Value {
-    network_policy_admitting_operator(desired, options, None)
-}
-
 /// Renders the NetworkPolicy. It admits operator pods from `operator_namespace`, or from any namespace if that is `None`.
 pub(crate) fn network_policy_admitting_operator(
     desired: &Desired,

@@ -26,10 +26,10 @@ use crate::{
     tls::hex,
 };
 
-pub const ETCD_CONTAINER: &str = "etcd";
+pub(crate) const ETCD_CONTAINER: &str = "etcd";
 
 /// The pod annotation with the hash of the template and settings that the pod was created from.
-pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
+pub(crate) const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
 /// The annotation that the operator sets on a pod that does not start although its PVC is bound. The update makes the
 /// kubelet retry starting the pod.
@@ -93,7 +93,7 @@ const NON_ROOT_UID: u32 = 65532;
 /// Returns a hash of the pod template and of the etcd settings that all members share, used to detect outdated pods.
 /// The member list is not hashed, because adding or removing a member must not restart the other members.
 #[must_use]
-pub fn template_hash(desired: &Desired) -> String {
+pub(crate) fn template_hash(desired: &Desired) -> String {
     TEMPLATE_HASH_CACHE.with_borrow_mut(|hashed| {
         if let Some((_, hash)) = hashed.iter().find(|(known, _)| known == desired) {
             return hash.clone();

@@ -284,7 +284,7 @@ fn owner_references_for_pvc(desired: &Desired) -> Value {
 
 /// Returns the patch that resizes a PVC, if it is unchanged since it was observed.
 #[must_use]
-pub fn patch_to_resize_pvc(uid: &str, resource_version: &str, size: &Quantity) -> Value {
+pub(crate) fn patch_to_resize_pvc(uid: &str, resource_version: &str, size: &Quantity) -> Value {
     json!({
         "metadata": {"uid": uid, "resourceVersion": resource_version, "annotations": {ORIGINAL_STORAGE_REQUEST_ANNOTATION: null}},
         "spec": {"resources": {"requests": {"storage": size}}},

@@ -43,7 +43,7 @@ const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DA
 impl CertKeyPair {
     /// Whether the certificate and the key both parse and match each other.
     #[must_use]
-    pub fn is_well_formed(&self) -> bool {
+    pub(crate) fn is_well_formed(&self) -> bool {
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).ok();
         let chain = parse_chain(&self.certificate).ok();
         let provider = crypto_provider();
@@ -67,7 +67,11 @@ impl ClusterCas {
     }
 
     /// Returns the rotated CAs if the client or peer CAs are due for rotation.
-    pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
+    pub(crate) fn rotate_if_due(
+        &self,
+        cluster: &str,
+        now: Timestamp,
+    ) -> Result<Option<Self>, TlsError> {
         let clients = self.clients.rotate_if_due(cluster, now)?;
         let peers = self.peers.rotate_if_due(cluster, now)?;
         let is_rotated = clients.is_some() || peers.is_some();
@@ -75,12 +79,6 @@ impl ClusterCas {
             clients: clients.unwrap_or_else(|| self.clients.clone()),
             peers: peers.unwrap_or_else(|| self.peers.clone()),
         }))
-    }
-
-    /// Whether every CA certificate parses and matches its key.
-    #[must_use]
-    pub fn is_well_formed(&self) -> bool {
-        self.clients.is_well_formed() && self.peers.is_well_formed()
     }
 }
 
@@ -104,7 +102,7 @@ pub struct RotatingCa {
 }
 
 impl RotatingCa {
-    pub fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsError> {
+    pub(crate) fn new(cluster: &str, now: Timestamp) -> Result<Self, TlsError> {
         Ok(Self {
             current: generate_ca(cluster, now, INITIAL_CA_LIFETIME)?,
             next: generate_ca(cluster, now, NEXT_CA_LIFETIME)?,
@@ -113,7 +111,11 @@ impl RotatingCa {
 
     /// Returns the CAs after a rotation, or `None` if none is due. A CA is replaced when it nears expiry, or earlier if
     /// a previous operator release gave it an Ed25519 key.
-    pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
+    pub(crate) fn rotate_if_due(
+        &self,
+        cluster: &str,
+        now: Timestamp,
+    ) -> Result<Option<Self>, TlsError> {
         let lasts = |pair: &CertKeyPair| {
             let left = expiry_time(&pair.certificate)?.duration_since(now);
             Ok::<_, TlsError>(left >= CA_RENEW_BEFORE)
@@ -143,7 +145,7 @@ impl RotatingCa {
 
     /// Returns when the current CA will be replaced if it is a legacy Ed25519 CA, and `None` otherwise.
     #[must_use]
-    pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
+    pub(crate) fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
         let next = validity_start_time(&self.next.certificate).ok()?;
         next.checked_add(TRUST_PROPAGATION_PERIOD)
             .ok()
@@ -162,12 +164,6 @@ impl RotatingCa {
             [&self.current, &self.next].map(|it| validity_start_time(&it.certificate));
         // A forced replacement creates both CAs at the same time, and does not count as a rotation.
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)
-    }
-
-    /// Whether both CA certificates parse and match their keys.
-    #[must_use]
-    pub fn is_well_formed(&self) -> bool {
-        self.current.is_well_formed() && self.next.is_well_formed()
     }
 
     pub(super) fn issue(

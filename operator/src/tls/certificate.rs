@@ -29,7 +29,7 @@ pub struct ExternalCertificate {
 
 /// The issuer and expiry of the certificate that a member presented in a TLS handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PresentedCertificate {
+pub(crate) struct PresentedCertificate {
     /// The issuer's distinguished name, such as `CN=demo-ca-1`.
     pub signer: String,
     pub not_after: Timestamp,
@@ -47,7 +47,7 @@ impl PresentedCertificate {
 impl ExternalCertificate {
     /// Returns the issuer's distinguished name, such as `CN=demo-ca-1`.
     #[must_use]
-    pub fn issuer_name(&self) -> Option<String> {
+    pub(crate) fn issuer_name(&self) -> Option<String> {
         inspect_leaf_certificate(&self.server.certificate, |it| it.issuer().to_string()).ok()
     }
 

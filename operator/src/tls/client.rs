@@ -122,18 +122,18 @@ impl TlsClient {
     /// Returns a copy for connecting to another server. The copy forgets the certificate that the previous server
     /// presented (see [`Self::presented_certificate`]).
     #[must_use]
-    pub fn clone_without_presented_certificate(&self) -> Self {
+    pub(crate) fn clone_without_presented_certificate(&self) -> Self {
         Self { presented: Arc::default(), ..self.clone() }
     }
 
     /// Returns the server certificate from the first successful handshake.
     #[must_use]
-    pub fn presented_certificate(&self) -> Option<&PresentedCertificate> {
+    pub(crate) fn presented_certificate(&self) -> Option<&PresentedCertificate> {
         self.presented.get()
     }
 
     #[must_use]
-    pub fn server_name(&self) -> String {
+    pub(crate) fn server_name(&self) -> String {
         self.name.to_str().into_owned()
     }
 

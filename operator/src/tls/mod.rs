@@ -21,18 +21,18 @@ mod state;
 
 use std::fmt;
 
-pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaClientCertPolicy};
+pub(crate) use active::ExternalCaClientCertPolicy;
+pub use active::{ActiveCertificates, DesiredCertificates};
 pub(crate) use bundle::{read_bundle, separate_pem_blocks};
 pub use ca::{ClusterCas, RotatingCa};
-pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
+pub(crate) use certificate::PresentedCertificate;
+pub use certificate::{ExternalCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
-pub use join::{CaCertsOfJoinedCluster, ExternalMemberAccess, PasswordLogin};
+pub(crate) use join::PasswordLogin;
+pub use join::{CaCertsOfJoinedCluster, ExternalMemberAccess};
 pub(crate) use join::{InvalidJoinSecret, JoinCredentials};
 pub(crate) use provider::crypto_provider;
 pub use state::{Certificates, CertificatesState};
-
-/// The former name of [`ExternalCertificate`].
-pub type Own = ExternalCertificate;
 
 /// A certificate and its private key, both in PEM.
 #[derive(Clone, PartialEq, Eq)]

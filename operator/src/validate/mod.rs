@@ -289,7 +289,7 @@ fn sanitize_tls_options(options: &TlsOptions) -> (Option<DesiredTls>, Option<Inv
 
 /// Sets the version and image in `desired` to the downgrade target. Call this once etcd is ready for the downgrade.
 #[must_use]
-pub fn switch_to_downgrade_target(mut desired: Desired) -> Desired {
+pub(crate) fn switch_to_downgrade_target(mut desired: Desired) -> Desired {
     if let Some(DowngradeTarget { to, image }) = desired.downgrade.take() {
         (desired.version, desired.image) = (to, image);
         desired.template_hash = resources::template_hash(&desired);

@@ -16,17 +16,21 @@ use super::{
 use crate::workload::{compact, current_revision, write_randomly};
 
 /// A log archiver agent that watches a member until it is stopped.
-pub struct LogArchiver {
+pub(crate) struct LogArchiver {
     end: watch::Sender<bool>,
     work: JoinHandle<Result<Value, String>>,
 }
 
 impl LogArchiver {
-    pub fn start(folders: &AgentFixture, port: u16) -> Self {
+    pub(crate) fn start(folders: &AgentFixture, port: u16) -> Self {
         Self::start_with_args(folders, port, &[])
     }
 
-    pub fn start_with_args(folders: &AgentFixture, port: u16, more: &'static [&str]) -> Self {
+    pub(crate) fn start_with_args(
+        folders: &AgentFixture,
+        port: u16,
+        more: &'static [&str],
+    ) -> Self {
         let (end, mut ended) = watch::channel(false);
         let stop = async move {
             let _ = ended.wait_for(|it| *it).await;
@@ -42,19 +46,19 @@ impl LogArchiver {
     }
 
     /// Stops the archiver gracefully and waits until it has stored the writes that it received.
-    pub async fn stop(self) -> Result<Value, String> {
+    pub(crate) async fn stop(self) -> Result<Value, String> {
         self.end.send_replace(true);
         self.wait_for_exit().await
     }
 
     /// Waits for the archiver to exit and returns its result.
-    pub async fn wait_for_exit(self) -> Result<Value, String> {
+    pub(crate) async fn wait_for_exit(self) -> Result<Value, String> {
         let ended = tokio::time::timeout(Duration::from_secs(100), self.work).await;
         ended.expect("it ends").expect("no panic")
     }
 
     /// Aborts the archiver without cleanup, as `kill -9` would.
-    pub async fn kill(self) {
+    pub(crate) async fn kill(self) {
         self.work.abort();
         let _ = self.work.await;
     }
@@ -78,7 +82,7 @@ async fn read_log(folders: &AgentFixture) -> BTreeMap<String, Vec<Value>> {
 }
 
 /// Waits until the log in the store reaches `revision`.
-pub async fn wait_until_archived(folders: &AgentFixture, revision: i64) {
+pub(crate) async fn wait_until_archived(folders: &AgentFixture, revision: i64) {
     let is_there = async || {
         let files: Vec<_> = folders.store.list(None).try_collect().await.expect("a list");
         files.iter().any(|file| {

@@ -11,7 +11,7 @@ use std::{
 use etcd_client::{Client, ConnectOptions};
 
 /// The binaries of one etcd release.
-pub struct EtcdBinaries {
+pub(crate) struct EtcdBinaries {
     pub name: &'static str,
     pub etcd: PathBuf,
     /// Path of `etcdutl`, which restores a snapshot into a data directory.
@@ -19,7 +19,7 @@ pub struct EtcdBinaries {
 }
 
 /// Returns the etcd releases whose binaries are named by environment variables.
-pub fn installed_releases() -> Vec<EtcdBinaries> {
+pub(crate) fn installed_releases() -> Vec<EtcdBinaries> {
     let named = [
         ("3.5", "ETCD_BIN", "ETCDUTL_BIN"),
         ("3.6", "ETCD_BIN_3_6", "ETCDUTL_BIN_3_6"),
@@ -44,7 +44,7 @@ fn etcdutl_beside(etcd: &Path) -> Option<PathBuf> {
 }
 
 /// Returns the installed releases that can restore a snapshot, and reports the others as skipped.
-pub fn releases_with_etcdutl() -> Vec<EtcdBinaries> {
+pub(crate) fn releases_with_etcdutl() -> Vec<EtcdBinaries> {
     let (with, without): (Vec<_>, Vec<_>) =
         installed_releases().into_iter().partition(|it| it.etcdutl.is_some());
     for release in without {
@@ -56,7 +56,7 @@ pub fn releases_with_etcdutl() -> Vec<EtcdBinaries> {
     with
 }
 
-pub struct EtcdProcess {
+pub(crate) struct EtcdProcess {
     process: Child,
     pub port: u16,
 }
@@ -68,18 +68,18 @@ impl Drop for EtcdProcess {
     }
 }
 
-pub fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.local_addr().expect("an address").port()
 }
 
-pub fn loopback_url(port: u16) -> String {
+pub(crate) fn loopback_url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
 impl EtcdProcess {
     /// Starts etcd on an existing or empty data directory and waits until it serves requests.
-    pub async fn start(release: &EtcdBinaries, data: &Path, port: u16, peer: u16) -> Self {
+    pub(crate) async fn start(release: &EtcdBinaries, data: &Path, port: u16, peer: u16) -> Self {
         let cluster = format!("default={}", loopback_url(peer));
         let mut command = Command::new(&release.etcd);
         command.arg("--data-dir").arg(data);
@@ -98,7 +98,7 @@ impl EtcdProcess {
     }
 
     /// Connects a client, retrying until the member serves requests.
-    pub async fn client(&self, password: Option<&str>) -> Client {
+    pub(crate) async fn client(&self, password: Option<&str>) -> Client {
         let options = password.map(|it| ConnectOptions::new().with_user("root", it));
         let connect = async {
             loop {
@@ -117,7 +117,7 @@ impl EtcdProcess {
 }
 
 /// Downloads a snapshot from the member.
-pub async fn download_snapshot(client: &mut Client) -> Vec<u8> {
+pub(crate) async fn download_snapshot(client: &mut Client) -> Vec<u8> {
     let mut stream = client.snapshot().await.expect("a snapshot");
     let mut bytes = Vec::new();
     while let Some(piece) = stream.message().await.expect("the next piece") {

@@ -90,7 +90,7 @@ async fn enable_auth(member: &EtcdProcess, mut client: Client) -> Client {
 }
 
 /// Verifies a snapshot with `etcdutl`, restores it, and returns the data directory.
-pub fn restore_data_dir(
+pub(crate) fn restore_data_dir(
     release: &EtcdBinaries,
     folder: &Path,
     name: &str,
@@ -125,10 +125,10 @@ pub fn restore_data_dir(
     data
 }
 
-pub type KeyspaceState = Vec<(Vec<u8>, Vec<u8>, i64, i64, i64)>;
+pub(crate) type KeyspaceState = Vec<(Vec<u8>, Vec<u8>, i64, i64, i64)>;
 
 /// Reads all keys with their values, revisions and versions at revision `at`, or at the current one if `at` is 0.
-pub async fn read_keyspace(client: &mut Client, at: i64) -> KeyspaceState {
+pub(crate) async fn read_keyspace(client: &mut Client, at: i64) -> KeyspaceState {
     let options = GetOptions::new().with_all_keys().with_revision(at);
     let read = client.get("", Some(options)).await.expect("all keys");
     let kvs = read.kvs().iter().map(|kv| {

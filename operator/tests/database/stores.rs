@@ -27,7 +27,7 @@ struct CommandLine {
 
 /// An in-memory backup store and staging directory for running the agent.
 #[derive(Clone)]
-pub struct AgentFixture {
+pub(crate) struct AgentFixture {
     pub store: Arc<dyn ObjectStore>,
     pub staging: Arc<dyn ObjectStore>,
     /// Shutdown signal for long-running agents, such as the log archiver.
@@ -35,7 +35,7 @@ pub struct AgentFixture {
 }
 
 /// Returns a recorded snapshot that was never compacted, with its member's reported state.
-pub fn uncompacted_recording() -> (Vec<u8>, ReportedState) {
+pub(crate) fn uncompacted_recording() -> (Vec<u8>, ReportedState) {
     let mut all = load_recordings().into_iter();
     let (_, snapshot, answers) = all
         .find(|(_, _, answers)| answers.compact_revision < 0)
@@ -44,12 +44,12 @@ pub fn uncompacted_recording() -> (Vec<u8>, ReportedState) {
 }
 
 /// Parses an object path without percent-encoding it.
-pub fn object_path(text: &str) -> Path {
+pub(crate) fn object_path(text: &str) -> Path {
     Path::parse(text).expect("a path")
 }
 
 impl AgentFixture {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let (store, staging) = (Arc::new(InMemory::new()), Arc::new(InMemory::new()));
         Self { store, staging, stop: pending().boxed().shared() }
     }
@@ -90,7 +90,11 @@ impl AgentFixture {
     }
 
     /// Runs the agent with `arguments` against the store under `prefix`, and returns its termination message.
-    pub async fn run_agent(&self, prefix: &str, arguments: &[&str]) -> Result<Value, String> {
+    pub(crate) async fn run_agent(
+        &self,
+        prefix: &str,
+        arguments: &[&str],
+    ) -> Result<Value, String> {
         let store = json!({"volume": {"claimName": "c", "subPath": prefix}}).to_string();
         let arguments = ["operator"].iter().chain(arguments).copied();
         let line = CommandLine::try_parse_from(arguments.chain(["--store", &store]));
@@ -105,7 +109,7 @@ impl AgentFixture {
     }
 
     /// Runs the agent's `fetch` and returns the name and revision of the fetched backup.
-    pub async fn fetch_backup(&self, prefix: &str, more: &[&str]) -> Result<String, String> {
+    pub(crate) async fn fetch_backup(&self, prefix: &str, more: &[&str]) -> Result<String, String> {
         let arguments = ["fetch", "--version", "3.6.0", "--data-dir", "new"];
         let mut arguments: Vec<&str> = [&arguments, more].concat();
         if !more.contains(&"--cluster") {
@@ -211,7 +215,7 @@ async fn old_data_is_deleted_only_after_a_successful_fetch() {
     assert!(fetched.is_err() && is_there, "{fetched:?}");
 }
 
-pub async fn back_up(
+pub(crate) async fn back_up(
     folders: &AgentFixture,
     port: u16,
     name: &str,

@@ -6,7 +6,12 @@ use etcd_client::{
 use fastrand::Rng;
 
 /// Performs `count` random puts, deletes, transactions and lease operations. Some values have `largest` bytes.
-pub async fn write_randomly(client: &mut Client, random: &mut Rng, count: usize, largest: usize) {
+pub(crate) async fn write_randomly(
+    client: &mut Client,
+    random: &mut Rng,
+    count: usize,
+    largest: usize,
+) {
     let mut leases = Vec::new();
     for _ in 0..count {
         let key = |random: &mut Rng| format!("/{}/{}", random.u8(0..4), random.u8(0..12));
@@ -48,13 +53,13 @@ pub async fn write_randomly(client: &mut Client, random: &mut Rng, count: usize,
 }
 
 /// Compacts history up to `revision` and waits until the old versions are physically removed.
-pub async fn compact(client: &mut Client, revision: i64) {
+pub(crate) async fn compact(client: &mut Client, revision: i64) {
     let options = CompactionOptions::new().with_physical();
     let compacted = client.compact(revision, Some(options)).await;
     compacted.expect("a compaction");
 }
 
-pub async fn current_revision(client: &mut Client) -> i64 {
+pub(crate) async fn current_revision(client: &mut Client) -> i64 {
     let read = client.get("k", None).await.expect("a read");
     read.header().expect("a header").revision()
 }

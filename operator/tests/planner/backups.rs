@@ -14,13 +14,13 @@ use operator::{
 use crate::sketch::{NOW, read};
 
 /// Sketch of three healthy, up-to-date members.
-pub const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
+pub(crate) const HEALTHY_CLUSTER: &str = "want 3 on 3.5.21 bootstrapped
     demo-0 leader
     demo-1 voter
     demo-2 voter";
 
 /// Builds a cluster with a daily backup and drill at the given hours. The test clock reads 08:00.
-pub fn with_backups(sketch: &str, backup_at: u8, drill_at: u8) -> (Desired, Observed) {
+pub(crate) fn with_backups(sketch: &str, backup_at: u8, drill_at: u8) -> (Desired, Observed) {
     let (desired, mut observed) = read(sketch);
     observed.backups = Some(ObservedBackupState {
         options: BackupOptions {
@@ -125,7 +125,7 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
 }
 
 /// Builds a cluster with continuous backup enabled and the given log archiver pod.
-pub fn with_continuous_backup(
+pub(crate) fn with_continuous_backup(
     sketch: &str,
     follower: Option<LogArchiverPodView>,
 ) -> (Desired, Observed) {

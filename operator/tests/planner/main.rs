@@ -39,6 +39,7 @@ mod second_cluster;
 mod secure_join;
 mod seed_volume;
 mod seeding;
+#[allow(unreachable_pub)]
 mod sketch;
 mod space;
 mod stale_pod_status;

@@ -135,7 +135,10 @@ const THREE_VOTERS: &str = "
     demo-2 voter";
 
 /// Returns a cluster with a pending in-place restore of the backup `b`.
-pub fn with_in_place_restore(text: &str, first: PreRestoreBackupProgress) -> (Desired, Observed) {
+pub(crate) fn with_in_place_restore(
+    text: &str,
+    first: PreRestoreBackupProgress,
+) -> (Desired, Observed) {
     let (desired, mut observed) = cluster_with_restore(text, None);
     let view = observed.restore.as_mut().expect("a view");
     view.first = first;

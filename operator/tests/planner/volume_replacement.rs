@@ -11,11 +11,11 @@ use operator::{
 
 use super::sketch::{NOW, print, read};
 
-pub const THREE: &str =
+pub(crate) const THREE: &str =
     "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 leader";
 
 /// Reads a cluster whose spec and claim template name the class `fast`. Only the PVCs in `moved` have that class.
-pub fn moving(sketch: &str, moved: &[u32]) -> (Desired, Observed) {
+pub(crate) fn moving(sketch: &str, moved: &[u32]) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     desired.storage_class = Some("fast".to_owned());
     desired
@@ -36,7 +36,7 @@ fn set_template_class(observed: &mut Observed, class: &str) {
 }
 
 #[track_caller]
-pub fn assert_step((desired, observed): &(Desired, Observed), expected: &str) {
+pub(crate) fn assert_step((desired, observed): &(Desired, Observed), expected: &str) {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     assert!(print(&plan).contains(expected), "{}", print(&plan));

@@ -5,10 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub const RESULTS_FILE: &str = "mutants.json";
+pub(crate) const RESULTS_FILE: &str = "mutants.json";
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     #[error("cannot read or write {0}: {1}")]
     File(PathBuf, io::Error),
     #[error("{0} is not valid Rust: {1}")]
@@ -46,7 +46,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub fn wrap_io_error_for(path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub(crate) fn wrap_io_error_for(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |why| Self::File(path.to_owned(), why)
     }
 }

@@ -25,13 +25,13 @@ const PREDICATE_METHODS: [&str; 10] = [
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConditionSpan {
+pub(crate) struct ConditionSpan {
     pub line: usize,
     pub bytes: Range<usize>,
 }
 
 /// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
-pub fn find_boolean_conditions(source: &str) -> syn::Result<Vec<ConditionSpan>> {
+pub(crate) fn find_boolean_conditions(source: &str) -> syn::Result<Vec<ConditionSpan>> {
     let mut finder = BooleanConditionFinder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);
     finder.0.sort_by_key(|guard| (guard.bytes.start, guard.bytes.end));

@@ -16,7 +16,7 @@ const MUTANT_SWITCH_SOURCE: &str = include_str!("switch.rs");
 
 /// A mutation that forces one guard (a Boolean condition) to be always true or always false.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Mutant {
+pub(crate) struct Mutant {
     pub file: PathBuf,
     pub line: usize,
     pub guard: String,
@@ -25,7 +25,7 @@ pub struct Mutant {
 }
 
 /// Returns two mutants, always true and always false, for every Boolean condition in the files under `paths`.
-pub fn find_all_condition_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
+pub(crate) fn find_all_condition_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {
         if seen.insert(fs::canonicalize(&file).map_err(Error::wrap_io_error_for(&file))?) {
@@ -71,7 +71,7 @@ fn mutants_in_file(file: &Path) -> Result<Vec<Mutant>, Error> {
 }
 
 /// Draws a uniform random sample of `count` mutants and returns it in source order.
-pub fn sample_mutants(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
+pub(crate) fn sample_mutants(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
     let mut chosen: Vec<usize> = (0..population.len()).collect();
     chosen.shuffle(&mut SmallRng::seed_from_u64(seed));
     chosen.truncate(count);
@@ -80,7 +80,7 @@ pub fn sample_mutants(population: &[Mutant], count: usize, seed: u64) -> Vec<Mut
 }
 
 /// Instruments the source files in place. A mutant's ID is its index in `mutants`.
-pub fn instrument_files(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
+pub(crate) fn instrument_files(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
     // A wrong path must not leave the source half instrumented.
     fs::read(crate_root).map_err(Error::wrap_io_error_for(crate_root))?;
     let numbered: Vec<_> = mutants.iter().enumerate().collect();

@@ -15,7 +15,7 @@ use crate::{
 };
 
 #[derive(Debug, Deserialize, Serialize)]
-pub struct MutationResults {
+pub(crate) struct MutationResults {
     /// The number of mutants that the sample was drawn from.
     pub population: usize,
     pub mutants: Vec<Mutant>,
@@ -25,7 +25,7 @@ pub struct MutationResults {
 /// The results of one stage of mutation testing. A stage runs a set of test commands against the mutants that no
 /// earlier stage has caught.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct MutationStageResult {
+pub(crate) struct MutationStageResult {
     pub name: String,
     /// The IDs of the mutants that these tests can detect at all: the mutated condition was evaluated, and the mutant
     /// would have changed its value at least once.
@@ -35,7 +35,7 @@ pub struct MutationStageResult {
 }
 
 impl MutationResults {
-    pub fn load() -> Result<Self, Error> {
+    pub(crate) fn load() -> Result<Self, Error> {
         match fs::read(RESULTS_FILE) {
             Ok(json) => Ok(serde_json::from_slice(&json)?),
             Err(why) if why.kind() == ErrorKind::NotFound => Err(Error::NotInstrumented),
@@ -43,12 +43,12 @@ impl MutationResults {
         }
     }
 
-    pub fn save(&self) -> Result<(), Error> {
+    pub(crate) fn save(&self) -> Result<(), Error> {
         fs::write(RESULTS_FILE, serde_json::to_vec_pretty(self)?)
             .map_err(Error::wrap_io_error_for(Path::new(RESULTS_FILE)))
     }
 
-    pub fn uncaught_mutant_ids(&self) -> Vec<usize> {
+    pub(crate) fn uncaught_mutant_ids(&self) -> Vec<usize> {
         let is_caught = |id: &usize| self.stages.iter().any(|it| it.caught.contains_key(id));
         (0..self.mutants.len()).filter(|id| !is_caught(id)).collect()
     }

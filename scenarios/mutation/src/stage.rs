@@ -18,7 +18,7 @@ use crate::{error::Error, results::MutationStageResult};
 
 const SIGKILL: i32 = 9;
 
-pub struct MutationStageLimits {
+pub(crate) struct MutationStageLimits {
     pub jobs: usize,
     /// The maximum number of commands to try per mutant.
     pub tries: usize,
@@ -29,7 +29,7 @@ struct PassingCommandWithReachedMutants<'a> {
     reached: BTreeSet<usize>,
 }
 
-pub fn run_mutation_test_stage(
+pub(crate) fn run_mutation_test_stage(
     name: String,
     commands: &[String],
     survivors: &[usize],

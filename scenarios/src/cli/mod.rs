@@ -24,7 +24,8 @@ pub use args::{
     soak::{CompareSoakRunsArgs, SoakArgs},
 };
 
-pub use crate::fuzz::{BUILD_VERSION, Shard};
+pub(crate) use crate::fuzz::BUILD_VERSION;
+pub use crate::fuzz::Shard;
 use crate::worlds::kube::KubeOptions;
 
 /// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.

@@ -6,7 +6,7 @@ use serde_json::Value;
 /// Returns a violation for each backup on `volume` whose snapshot file is missing, or differs in size from what the
 /// backup's JSON manifest records.
 #[must_use]
-pub fn incomplete_backup_violations(volume: &dyn Volume) -> Vec<ForbiddenBehavior> {
+pub(crate) fn incomplete_backup_violations(volume: &dyn Volume) -> Vec<ForbiddenBehavior> {
     let manifests = volume.list_files().into_iter().filter(|(path, _)| path.ends_with(".json"));
     let violations = manifests.filter_map(|(manifest, _)| {
         let why = describe_snapshot_mismatch(volume, &manifest)?;

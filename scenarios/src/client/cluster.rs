@@ -68,7 +68,7 @@ impl Cluster {
     /// Returns the settings of a second cluster with `size` members. Its name deliberately starts with this cluster's
     /// name. Such names are common in a shared namespace, and the operator must not confuse the two clusters.
     #[must_use]
-    pub fn settings_for_second_cluster(&self, size: u32) -> Self {
+    pub(crate) fn settings_for_second_cluster(&self, size: u32) -> Self {
         Self {
             name: second_cluster_name(&self.name),
             size,

@@ -63,7 +63,7 @@ pub use objects::UserOwnedObject;
 pub(crate) use observe::KubernetesObjects;
 use observe::ParsedClusterCache;
 use parking_lot::Mutex;
-pub use runner_support::LeftoverObjects;
+
 use tokio::sync::oneshot;
 pub(crate) use warnings::WarningEvent;
 
@@ -158,7 +158,7 @@ impl User {
 
     /// Overrides the etcd image. `image` has no tag.
     #[must_use]
-    pub fn with_image(self, image: Option<String>) -> Self {
+    pub(crate) fn with_image(self, image: Option<String>) -> Self {
         Self { image, ..self }
     }
 }

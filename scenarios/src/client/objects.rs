@@ -23,7 +23,7 @@ pub struct UserOwnedObject {
 
 impl UserOwnedObject {
     #[must_use]
-    pub fn restricts_pod_or_pvc_creation(&self) -> bool {
+    pub(crate) fn restricts_pod_or_pvc_creation(&self) -> bool {
         matches!(self.kind, UserObjectKind::ResourceQuota | UserObjectKind::LimitRange)
     }
 }

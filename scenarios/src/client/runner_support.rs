@@ -21,7 +21,7 @@ const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The objects that remain after a cluster is deleted, each as `Kind/name`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeftoverObjects {
+pub(crate) struct LeftoverObjects {
     pub volumes: Vec<String>,
     pub others: Vec<String>,
 }

@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr, sync::LazyLock};
 
 /// The version, plus the commit if `BUILD_COMMIT` was set at build time. A seed only reproduces a run on the same
 /// build. The commit is not read from git, because that would force a rebuild after every commit.
-pub static BUILD_VERSION: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static BUILD_VERSION: LazyLock<String> = LazyLock::new(|| {
     let commit =
         option_env!("BUILD_COMMIT").filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
     format!("{}{}", env!("CARGO_PKG_VERSION"), commit.unwrap_or_default())

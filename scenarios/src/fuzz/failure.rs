@@ -15,7 +15,7 @@ use crate::{
 
 /// A failed fuzzing run and its smallest known reproducing scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FuzzFailure {
+pub(crate) struct FuzzFailure {
     pub attempt: FuzzRunResult,
     /// The path of the file with the smallest failing scenario.
     pub scenario: String,
@@ -33,13 +33,17 @@ pub struct FuzzFailure {
 }
 
 #[must_use]
-pub fn scenario_path(folder: &Path, seed: u64) -> PathBuf {
+pub(crate) fn scenario_path(folder: &Path, seed: u64) -> PathBuf {
     folder.join(format!("fuzz-{seed}.scenario"))
 }
 
 /// Returns the `scenarios run` command that replays a saved scenario file.
 #[must_use]
-pub fn reproduce_command(file: &Path, seed: u64, planted: Option<&'static PlantedBug>) -> String {
+pub(crate) fn reproduce_command(
+    file: &Path,
+    seed: u64,
+    planted: Option<&'static PlantedBug>,
+) -> String {
     let (file, seed) = (file.to_string_lossy(), seed.to_string());
     let mut words = vec!["scenarios", "run", &file, "--seed", &seed];
     words.extend(planted.iter().flat_map(|bug| ["--planted", bug.name]));
@@ -47,7 +51,7 @@ pub fn reproduce_command(file: &Path, seed: u64, planted: Option<&'static Plante
 }
 
 #[must_use]
-pub fn fault_count(scenario: &Scenario) -> usize {
+pub(crate) fn fault_count(scenario: &Scenario) -> usize {
     scenario
         .instructions()
         .filter(|it| matches!(it, Instruction::Do(Action::InjectFault(_))))
@@ -61,7 +65,7 @@ pub(crate) fn instruction_count(scenario: &Scenario) -> usize {
 /// Returns a copy of `scenario` that is ready to save as a file. The copy starts with a comment that describes the
 /// failure, and names the seed and planted bug that reproduce it.
 #[must_use]
-pub fn with_failure_header(
+pub(crate) fn with_failure_header(
     scenario: &Scenario,
     failed: &FuzzRunResult,
     planted: Option<&'static PlantedBug>,

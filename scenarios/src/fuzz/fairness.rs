@@ -18,7 +18,7 @@ use crate::scenario::{
 /// # Errors
 ///
 /// Returns the reason why even a correct operator could fail the scenario.
-pub fn check_correct_operator_can_pass(scenario: &Scenario) -> Result<(), &'static str> {
+pub(crate) fn check_correct_operator_can_pass(scenario: &Scenario) -> Result<(), &'static str> {
     if scenario.unscripted {
         return super::unscripted::check_scenario_is_feasible(scenario);
     }

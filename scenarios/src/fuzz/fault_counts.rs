@@ -28,7 +28,7 @@ pub struct FaultCounts {
 
 impl FaultCounts {
     #[must_use]
-    pub fn fraction_of_due_faults_injected(&self) -> Option<f64> {
+    pub(crate) fn fraction_of_due_faults_injected(&self) -> Option<f64> {
         let due = self.landed + self.missed;
         (due > 0).then(|| self.landed as f64 / due as f64)
     }

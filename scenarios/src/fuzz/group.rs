@@ -17,7 +17,7 @@ pub(crate) struct FailureGroup<'a> {
 
 /// A known bug and the fuzzing seeds that hit it. Each known bug comes from a scenario file marked `known to fail`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct KnownFailureCause {
+pub(crate) struct KnownFailureCause {
     pub cause: FailureCause,
     pub file: String,
     /// The text of the scenario's `known to fail` line.

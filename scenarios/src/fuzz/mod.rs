@@ -14,28 +14,28 @@ mod campaign_id;
 pub mod cause;
 pub mod coverage;
 pub(crate) mod cpu;
-pub mod failure;
-pub mod fairness;
+pub(crate) mod failure;
+pub(crate) mod fairness;
 pub mod fault_counts;
 pub mod generate;
-pub mod generator;
+pub(crate) mod generator;
 pub(crate) mod given_cluster;
-pub mod group;
+pub(crate) mod group;
 mod neighbours;
-pub mod object_churn;
-pub mod shard;
+pub(crate) mod object_churn;
+pub(crate) mod shard;
 pub mod shrink;
 mod side_activity;
-pub mod situations;
-pub mod soak;
-pub mod stats;
-pub mod swarm;
+pub(crate) mod situations;
+pub(crate) mod soak;
+pub(crate) mod stats;
+pub(crate) mod swarm;
 mod theme;
-pub mod timed_shrink;
+pub(crate) mod timed_shrink;
 pub mod truncate;
 pub(crate) mod unscripted;
-pub mod worker;
-pub mod worker_pool;
+pub(crate) mod worker;
+pub(crate) mod worker_pool;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -44,7 +44,8 @@ use fault_counts::{FaultCounts, FaultInjectionTracker};
 use serde::{Deserialize, Serialize};
 use simulator::kubernetes::api::CreateDeleteCounts;
 
-pub use self::campaign_id::{BUILD_VERSION, Shard};
+pub(crate) use self::campaign_id::BUILD_VERSION;
+pub use self::campaign_id::Shard;
 use self::{
     cause::{FailureCause, OperatorActivityLog},
     coverage::PlannerCoverage,
@@ -127,12 +128,12 @@ impl FuzzRunResult {
     }
 
     #[must_use]
-    pub fn passed(&self) -> bool {
+    pub(crate) fn passed(&self) -> bool {
         self.verdict() == Verdict::Pass
     }
 
     #[must_use]
-    pub fn verdict(&self) -> Verdict {
+    pub(crate) fn verdict(&self) -> Verdict {
         serde_json::from_value(self.symptom.verdict.as_str().into()).unwrap_or(Verdict::Crash)
     }
 }
@@ -144,7 +145,7 @@ pub fn run_fuzz_scenario(scenario: &Scenario, seed: u64) -> FuzzRunResult {
 }
 
 #[must_use]
-pub fn run_with_planted_bug(
+pub(crate) fn run_with_planted_bug(
     scenario: &Scenario,
     seed: u64,
     planted: Option<&'static PlantedBug>,
@@ -154,7 +155,7 @@ pub fn run_with_planted_bug(
 
 /// Like [`run_with_planted_bug`], but passes every event to `on_event` and also returns the full run result.
 #[must_use]
-pub fn run_scenario_with_event_sink(
+pub(crate) fn run_scenario_with_event_sink(
     scenario: &Scenario,
     seed: u64,
     planted: Option<&'static PlantedBug>,

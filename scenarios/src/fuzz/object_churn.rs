@@ -27,7 +27,7 @@ type CreateDeleteCountsByName = BTreeMap<String, CreateDeleteCounts>;
 /// An object is reported only if the total for its kind rose too. For example, deleting pod 1 instead of pod 2 is not
 /// extra work: a different member may have been the leader.
 #[must_use]
-pub fn describe_object_churn_above_baseline(
+pub(crate) fn describe_object_churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {

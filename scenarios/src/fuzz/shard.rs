@@ -49,7 +49,7 @@ pub(crate) enum FuzzShardState {
 
 /// The results of the scenario files that `scenarios ci` runs before fuzzing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ScenarioSuiteResult {
+pub(crate) struct ScenarioSuiteResult {
     pub runs: usize,
     /// The number of failed runs whose scenario is marked `known to fail`.
     pub known: usize,
@@ -57,7 +57,7 @@ pub struct ScenarioSuiteResult {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FailedScenario {
+pub(crate) struct FailedScenario {
     pub scenario: String,
     pub seed: u64,
     pub verdict: Verdict,
@@ -93,7 +93,7 @@ impl ScenarioSuiteResult {
 /// The outcome of merging the shards of a fuzzing campaign: how many were merged, what is missing, and the combined
 /// results of the scenario files.
 #[derive(Debug, Default)]
-pub struct ShardMergeSummary {
+pub(crate) struct ShardMergeSummary {
     pub joined: usize,
     pub shards: u64,
     /// Reasons why the report is incomplete. A report with any such reason never passes.

@@ -13,7 +13,7 @@ use chaos::{
 /// Returns the names of the combinations that a fuzzing campaign should test. Each combination pairs one of the fault
 /// `kinds` with either a cluster state or a call that the operator makes.
 #[must_use]
-pub fn fault_combinations_to_cover(kinds: &[Fault]) -> BTreeSet<String> {
+pub(crate) fn fault_combinations_to_cover(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     let is_drawn =
         |kind: &&Fault| kind.definition().is_drawn && kind.definition().probability > 0.0;

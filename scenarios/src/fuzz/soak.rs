@@ -18,7 +18,7 @@ use crate::{
 
 /// Generates an endless sequence of random scenario steps (episodes) for a soak test.
 #[derive(Clone, Debug)]
-pub struct SoakEpisodeGenerator {
+pub(crate) struct SoakEpisodeGenerator {
     pub seed: u64,
     pub kinds: Vec<Fault>,
     /// Whether the StorageClass allows volume expansion.

@@ -15,7 +15,7 @@ use super::{
 };
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct CampaignStats {
+pub(crate) struct CampaignStats {
     /// The number of finished runs, whatever their verdict.
     pub runs: u64,
     pub failed: u64,
@@ -38,11 +38,11 @@ pub struct CampaignStats {
 
 impl CampaignStats {
     #[must_use]
-    pub fn with_coverage_targets(targets: BTreeSet<String>) -> Self {
+    pub(crate) fn with_coverage_targets(targets: BTreeSet<String>) -> Self {
         Self { targets, ..Self::default() }
     }
 
-    pub fn add_run(&mut self, run: &FuzzRunResult) {
+    pub(crate) fn add_run(&mut self, run: &FuzzRunResult) {
         self.runs += 1;
         self.failed += u64::from(!run.passed());
         self.world_ms += run.world_ms;
@@ -73,26 +73,26 @@ impl CampaignStats {
     /// Returns the coverage targets that were hit fewer than `min_hits` times. A target is a fault kind injected in a
     /// given cluster state, or during a given API call of the operator.
     #[must_use]
-    pub fn coverage_targets_with_too_few_hits(&self, min_hits: u64) -> Vec<&str> {
+    pub(crate) fn coverage_targets_with_too_few_hits(&self, min_hits: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
         let missing = self.targets.iter().filter(|it| met(it) < min_hits);
         missing.map(String::as_str).collect()
     }
 
     #[must_use]
-    pub fn coverage_target_count(&self) -> usize {
+    pub(crate) fn coverage_target_count(&self) -> usize {
         self.targets.len()
     }
 
     #[must_use]
-    pub fn simulated_days(&self) -> f64 {
+    pub(crate) fn simulated_days(&self) -> f64 {
         self.world_ms as f64 / 86_400_000.0
     }
 
     /// Returns the number of runs per minute of CPU time. Until a worker has reported its CPU time, that time is
     /// estimated as the wall-clock time `elapsed` multiplied by the number of workers `jobs`.
     #[must_use]
-    pub fn runs_per_cpu_minute(&self, elapsed: Duration, jobs: u32) -> f64 {
+    pub(crate) fn runs_per_cpu_minute(&self, elapsed: Duration, jobs: u32) -> f64 {
         let cpu =
             if self.cpu_ms == 0 { elapsed * jobs } else { Duration::from_millis(self.cpu_ms) };
         let minutes = cpu.as_secs_f64() / 60.0;
@@ -102,7 +102,7 @@ impl CampaignStats {
     /// Formats a progress line with the run count, throughput and estimated remaining time. The estimate assumes that
     /// the fuzzing campaign ends after `max_runs` runs or after `time_limit`, whichever comes first.
     #[must_use]
-    pub fn progress_line(
+    pub(crate) fn progress_line(
         &self,
         max_runs: Option<u64>,
         time_limit: Option<Duration>,

@@ -15,7 +15,7 @@ use super::{
 use crate::{scenario::Scenario, stop_signal};
 
 #[derive(Clone, Debug)]
-pub struct ShrinkLimits {
+pub(crate) struct ShrinkLimits {
     /// The maximum number of candidate scenarios to run.
     pub tries: u32,
     /// The wall-clock time limit for all candidates together.
@@ -25,7 +25,7 @@ pub struct ShrinkLimits {
 }
 
 #[derive(Clone, Debug)]
-pub struct SmallestFailingScenario {
+pub(crate) struct SmallestFailingScenario {
     pub scenario: Scenario,
     /// The result of running the shrunk `scenario`, or `None` if shrinking found nothing smaller that fails.
     pub answer: Option<WorkerTaskResult>,
@@ -39,7 +39,7 @@ pub struct SmallestFailingScenario {
 /// # Errors
 ///
 /// Fails if a worker process cannot be spawned.
-pub fn shrink_with_limits(
+pub(crate) fn shrink_with_limits(
     scenario: &Scenario,
     failed: &FuzzRunResult,
     limits: &ShrinkLimits,

@@ -23,7 +23,7 @@ use super::FuzzRunResult;
 use crate::stop_signal::StopSignal;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FuzzWorkerTask {
+pub(crate) struct FuzzWorkerTask {
     pub seed: u64,
     /// The scenario text; if `None`, the worker generates the scenario from the seed.
     pub scenario: Option<String>,
@@ -36,13 +36,13 @@ pub struct FuzzWorkerTask {
 
 impl FuzzWorkerTask {
     #[must_use]
-    pub fn from_seed(seed: u64) -> Self {
+    pub(crate) fn from_seed(seed: u64) -> Self {
         Self { seed, scenario: None, is_remembered: false, tag: 0 }
     }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WorkerTaskResult {
+pub(crate) struct WorkerTaskResult {
     pub attempt: FuzzRunResult,
     /// The HTML report with the run's timeline, if the run failed and reports are enabled.
     pub page: Option<String>,
@@ -54,7 +54,7 @@ pub struct WorkerTaskResult {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum WorkerError {
+pub(crate) enum WorkerError {
     #[error("the run did not end within {0} s of wall-clock time. A hung run counts as a crash")]
     Late(u64),
     #[error("the worker process died during the run")]
@@ -72,7 +72,7 @@ const CANCELLATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a worker may take after SIGTERM. On a real cluster, it must undo its faults and delete its namespace.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(200);
 
-pub struct Worker {
+pub(crate) struct Worker {
     child: Child,
     lines: mpsc::Receiver<String>,
 }
@@ -83,7 +83,7 @@ impl Worker {
     /// # Errors
     ///
     /// Fails if the process cannot be spawned.
-    pub fn spawn(arguments: &[String]) -> io::Result<Self> {
+    pub(crate) fn spawn(arguments: &[String]) -> io::Result<Self> {
         let mut child = Command::new(std::env::current_exe()?)
             .args(arguments)
             .stdin(Stdio::piped())
@@ -105,7 +105,7 @@ impl Worker {
     /// # Errors
     ///
     /// Fails on timeout, cancellation or the death of the worker. The worker cannot be reused afterwards.
-    pub fn run_task(
+    pub(crate) fn run_task(
         &mut self,
         task: &FuzzWorkerTask,
         timeout: Duration,

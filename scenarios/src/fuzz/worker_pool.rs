@@ -22,7 +22,7 @@ use super::{
 use crate::report::Verdict;
 
 #[derive(Clone, Debug)]
-pub struct WorkerPool {
+pub(crate) struct WorkerPool {
     pub jobs: u32,
     /// Command-line arguments that start this executable as a [`Worker`].
     pub arguments: Vec<String>,
@@ -37,7 +37,7 @@ impl WorkerPool {
     /// # Errors
     ///
     /// Fails if a worker process cannot be spawned.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         tasks: impl Iterator<Item = FuzzWorkerTask> + Send,
         should_stop: impl Fn() -> bool,

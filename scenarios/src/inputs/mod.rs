@@ -15,4 +15,4 @@ pub(crate) use table::{
     TestValuesForSpecField, WhenInputCanBeSet,
 };
 pub(crate) use validity::SpecValidity;
-pub use yaml::{InvalidYaml, YamlFlowMapping};
+pub use yaml::YamlFlowMapping;

@@ -33,7 +33,7 @@ impl YamlFlowMapping {
 
     /// Returns the mapping as JSON, with placeholders unexpanded.
     #[must_use]
-    pub fn value(&self) -> &Value {
+    pub(crate) fn value(&self) -> &Value {
         &self.value
     }
 }

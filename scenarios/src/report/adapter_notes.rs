@@ -24,7 +24,7 @@ pub struct AdapterNotes {
 
 impl AdapterNotes {
     #[must_use]
-    pub fn to_report_lines(&self) -> Vec<String> {
+    pub(crate) fn to_report_lines(&self) -> Vec<String> {
         let skipped = |it| format!("skipped `{it}` because this operator does not support it");
         let left_out = self.left_out.iter().map(skipped);
         let unscored = |it| format!("the operator {it} (this does not affect its score)");

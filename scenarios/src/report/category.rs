@@ -21,7 +21,7 @@ pub enum ScoreCardFailureCategory {
 
 impl ScoreCardFailureCategory {
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Data => "data",
             Self::Service => "service",

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
-pub struct WorldComparison {
+pub(crate) struct WorldComparison {
     /// The outcome of each real run, in order. The report describes the last run.
     pub real_outcomes: Vec<String>,
     /// The reasons of the real runs that failed before the last one.

@@ -23,7 +23,7 @@ use chaos::{
     history::{HistorySummary, latency::ClientLatencies},
     world::ApiAndEtcdCallCounts,
 };
-pub use comparison::WorldComparison;
+pub(crate) use comparison::WorldComparison;
 pub use impact::ClientImpact;
 use serde::{Deserialize, Serialize};
 
@@ -62,7 +62,8 @@ pub const EXIT_BAD_INPUT: u8 = 64;
 
 impl Verdict {
     /// Every verdict, in the order of their exit codes.
-    pub const ALL: [Self; 6] = [
+    #[cfg(test)]
+    pub(crate) const ALL: [Self; 6] = [
         Self::Pass,
         Self::Safety,
         Self::Liveness,
@@ -72,7 +73,8 @@ impl Verdict {
     ];
 
     /// The verdicts that count as failures. [`Verdict::Undecided`] is neither a failure nor a pass.
-    pub const FAILED: [Self; 4] = [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
+    pub(crate) const FAILED: [Self; 4] =
+        [Self::Safety, Self::Liveness, Self::Crash, Self::Nondeterminism];
 
     #[must_use]
     pub fn exit_code(self) -> u8 {
@@ -88,7 +90,7 @@ impl Verdict {
 
     /// Returns the more severe verdict, to combine several runs into one exit code.
     #[must_use]
-    pub fn worse(self, other: Self) -> Self {
+    pub(crate) fn worse(self, other: Self) -> Self {
         let order = [
             Self::Pass,
             Self::Undecided,
@@ -116,7 +118,7 @@ impl fmt::Display for Verdict {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct RunParameters {
+pub(crate) struct RunParameters {
     /// The scenario's name or file path.
     pub scenario: String,
     /// The `--world` that the scenario ran in, such as `sim`.
@@ -127,7 +129,7 @@ pub struct RunParameters {
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
+pub(crate) struct Report {
     pub subject: RunParameters,
     pub verdict: Verdict,
     pub reason: Option<String>,
@@ -172,14 +174,14 @@ pub struct Report {
 impl Report {
     /// Returns the verdict, or `Pass` if the run failed and its scenario is marked `known to fail`.
     #[must_use]
-    pub fn verdict_ignoring_known_failure(&self) -> Verdict {
+    pub(crate) fn verdict_ignoring_known_failure(&self) -> Verdict {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
     /// Applies the scenario's `known to fail` line, if it has one: a failure is recorded as expected, and a pass
     /// becomes a failure. An `Undecided` verdict does not change.
     #[must_use]
-    pub fn with_known_failure(mut self, known_issue: Option<&str>) -> Self {
+    pub(crate) fn with_known_failure(mut self, known_issue: Option<&str>) -> Self {
         let Some(known_issue) = known_issue else { return self };
         if self.verdict == Verdict::Pass {
             self.verdict = Verdict::Liveness;
@@ -192,7 +194,7 @@ impl Report {
 
     /// Applies `--strict`: fails a passing run if it has an [`UntestedFault`], or if no client write was acknowledged.
     #[must_use]
-    pub fn fail_if_anything_untested(mut self) -> Self {
+    pub(crate) fn fail_if_anything_untested(mut self) -> Self {
         let first = self.why_run_is_incompletely_tested().into_iter().next();
         if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
@@ -225,7 +227,7 @@ impl Report {
     /// Returns lines that explain the failure: violated invariants, the cluster's status, adapter notes and the
     /// comparison of worlds.
     #[must_use]
-    pub fn failure_explanation(&self) -> Vec<String> {
+    pub(crate) fn failure_explanation(&self) -> Vec<String> {
         let mut lines = explain_failure(&self.violations, &self.said);
         lines.extend(self.remarks.iter().flat_map(AdapterNotes::to_report_lines));
         lines.extend(self.comparison.iter().flat_map(WorldComparison::to_report_lines));
@@ -241,7 +243,7 @@ pub(crate) fn describe_environment_limits(checks: &[String], lines: &[String]) -
 
 /// Returns the lines that explain a failure: each violated invariant with its count, followed by `status_lines`.
 #[must_use]
-pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec<String> {
+pub(crate) fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for (index, violation) in violations.iter().enumerate() {
         let is_alike = |other: &&Violation| other.invariant == violation.invariant;

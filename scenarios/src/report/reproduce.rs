@@ -12,7 +12,7 @@ pub fn join(words: &[String]) -> String {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidCommandLine {
+pub(crate) enum InvalidCommandLine {
     #[error("the command line has an unclosed quote")]
     UnclosedQuote,
     #[error("the command line has {0}")]
@@ -23,7 +23,7 @@ pub enum InvalidCommandLine {
 ///
 /// # Errors
 /// When a quote is never closed, or a word processor has changed the punctuation.
-pub fn split(line: &str) -> Result<Vec<String>, InvalidCommandLine> {
+pub(crate) fn split(line: &str) -> Result<Vec<String>, InvalidCommandLine> {
     text::check_plain_punctuation(line)?;
     shlex::split(line).ok_or(InvalidCommandLine::UnclosedQuote)
 }

@@ -25,7 +25,7 @@ pub enum UntestedFaultReason {
 
 impl UntestedFault {
     #[must_use]
-    pub fn has_never_triggered(&self) -> bool {
+    pub(crate) fn has_never_triggered(&self) -> bool {
         matches!(self.why, UntestedFaultReason::RunWasOver | UntestedFaultReason::CalledOff)
     }
 }

@@ -14,7 +14,7 @@ mod faults;
 mod impact;
 mod observe;
 mod schedule;
-pub mod soak;
+pub(crate) mod soak;
 mod status_summary;
 mod timeline;
 mod unscripted;
@@ -59,7 +59,7 @@ pub async fn run(user: &User, scenario: &Scenario, emit: &mut dyn FnMut(RunEvent
     run_with_soak(user, scenario, None, emit).await
 }
 
-pub async fn run_with_soak(
+pub(crate) async fn run_with_soak(
     user: &User,
     scenario: &Scenario,
     soak: Option<&SoakConfig>,
@@ -69,7 +69,7 @@ pub async fn run_with_soak(
     run_requested_scenario(user, &request, emit).await
 }
 
-pub async fn run_requested_scenario(
+pub(crate) async fn run_requested_scenario(
     user: &User,
     request: &RunRequest,
     emit: &mut dyn FnMut(RunEvent),

@@ -13,7 +13,7 @@ use chaos::{
 use self::FaultStartCondition::{Again, At, Postponed};
 
 #[derive(Debug, Default)]
-pub struct FaultSchedule {
+pub(crate) struct FaultSchedule {
     announced: Vec<(FaultStartCondition, ScheduledFault)>,
     lasting: Vec<UnhealedFault>,
     last_end: Option<Duration>,
@@ -42,7 +42,7 @@ impl FaultStartCondition {
 }
 
 #[derive(Debug)]
-pub struct UnhealedFault {
+pub(crate) struct UnhealedFault {
     /// Injection time, relative to the start of the run.
     pub began: Duration,
     /// The time at which to heal the fault.
@@ -53,7 +53,7 @@ pub struct UnhealedFault {
 
 impl FaultSchedule {
     /// Schedules a fault. Delays in its trigger are relative to `now`.
-    pub fn schedule(&mut self, scheduled: ScheduledFault, now: Duration) {
+    pub(crate) fn schedule(&mut self, scheduled: ScheduledFault, now: Duration) {
         use FaultTrigger::*;
         let due = match scheduled.trigger {
             Now => At(now),
@@ -64,25 +64,25 @@ impl FaultSchedule {
     }
 
     /// Queues a fault that found no target, to be retried until it finds one or is cancelled.
-    pub fn postpone_until_target_exists(&mut self, fault: Fault) {
+    pub(crate) fn postpone_until_target_exists(&mut self, fault: Fault) {
         let scheduled = ScheduledFault { trigger: FaultTrigger::Now, fault };
         if !self.announced.iter().any(|(_, known)| *known == scheduled) {
             self.announced.push((Postponed, scheduled));
         }
     }
 
-    pub fn count_fault_injection(&mut self, fault: &Fault) {
+    pub(crate) fn count_fault_injection(&mut self, fault: &Fault) {
         *self.fired.entry(fault.kind_name()).or_default() += 1;
     }
 
     #[must_use]
-    pub fn injection_count_for_fault_kind(&self, fault: &Fault) -> u64 {
+    pub(crate) fn injection_count_for_fault_kind(&self, fault: &Fault) -> u64 {
         self.fired.get(&fault.kind_name()).copied().unwrap_or_default()
     }
 
     /// Returns the next time at which a timed fault starts or an active one ends.
     #[must_use]
-    pub fn next_event_time(&self) -> Option<Duration> {
+    pub(crate) fn next_event_time(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
             At(at) | Again(at) => Some(*at),
             FaultStartCondition::When(_) | Postponed => None,
@@ -91,13 +91,13 @@ impl FaultSchedule {
     }
 
     #[must_use]
-    pub fn next_end_time(&self) -> Option<Duration> {
+    pub(crate) fn next_end_time(&self) -> Option<Duration> {
         self.lasting.iter().map(|it| it.until).min()
     }
 
     /// Removes and returns the faults that are due. A fault is due if its start time is `now` or earlier, or if
     /// `observed` shows the cluster state that it waits for. A repeating fault is scheduled again.
-    pub fn take_due(&mut self, now: Duration, observed: Option<&Observation>) -> Vec<Fault> {
+    pub(crate) fn take_due(&mut self, now: Duration, observed: Option<&Observation>) -> Vec<Fault> {
         let taken: Vec<_> =
             self.announced.extract_if(.., |(due, _)| due.is_met(now, observed)).collect();
         self.announced.extend(taken.iter().filter_map(|(_, fired)| next_repetition(*fired, now)));
@@ -106,7 +106,7 @@ impl FaultSchedule {
 
     /// If the same fault is already active on `victim`, postpones its end and returns `true`. Injecting it twice would
     /// not work: healing the first injection would also undo the second.
-    pub fn extend_fault_if_active(
+    pub(crate) fn extend_fault_if_active(
         &mut self,
         fault: &Fault,
         victim: Option<&FaultVictim>,
@@ -124,7 +124,12 @@ impl FaultSchedule {
     }
 
     /// Records an injected fault as active, unless it is instantaneous.
-    pub fn record_start(&mut self, fault: Fault, victim: Option<FaultVictim>, now: Duration) {
+    pub(crate) fn record_start(
+        &mut self,
+        fault: Fault,
+        victim: Option<FaultVictim>,
+        now: Duration,
+    ) {
         let until = match (fault.duration(), fault.triggering_call_number_and_kind()) {
             (Some(span), _) => now + span.duration(),
             // A fault that waits for an API call stays active until it is healed.
@@ -134,13 +139,13 @@ impl FaultSchedule {
         self.lasting.push(UnhealedFault { began: now, until, fault, victim });
     }
 
-    pub fn take_expired(&mut self, now: Duration) -> Vec<UnhealedFault> {
+    pub(crate) fn take_expired(&mut self, now: Duration) -> Vec<UnhealedFault> {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
     /// Updates the targets of active pod-to-pod network faults after a pod was replaced. Returns `(fault, old pod pair,
     /// new pod pair)` for each updated fault.
-    pub fn retarget_faults_to_replacement_pods(
+    pub(crate) fn retarget_faults_to_replacement_pods(
         &mut self,
         observed: &Observation,
     ) -> Vec<(Fault, FaultVictim, FaultVictim)> {
@@ -152,11 +157,11 @@ impl FaultSchedule {
         moved.collect()
     }
 
-    pub fn track_active_fault(&mut self, injected: UnhealedFault) {
+    pub(crate) fn track_active_fault(&mut self, injected: UnhealedFault) {
         self.lasting.push(injected);
     }
 
-    pub fn record_fault_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
+    pub(crate) fn record_fault_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
         self.last_end = Some(now);
         if victim.is_some() {
             self.last_end_for_members = Some(now);
@@ -165,13 +170,13 @@ impl FaultSchedule {
 
     /// Returns the scenario lines of the scheduled faults that have not fired yet.
     #[must_use]
-    pub fn describe_pending_faults(&self) -> Vec<String> {
+    pub(crate) fn describe_pending_faults(&self) -> Vec<String> {
         let faults = self.announced.iter().filter(|(due, _)| !matches!(due, Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
     #[must_use]
-    pub fn describe_faults_younger_than(&self, age: Duration, now: Duration) -> Vec<String> {
+    pub(crate) fn describe_faults_younger_than(&self, age: Duration, now: Duration) -> Vec<String> {
         // Exclude faults that wait for an API call, which have no duration.
         let young =
             self.lasting.iter().filter(|it| it.fault.triggering_call_number_and_kind().is_none());
@@ -180,7 +185,7 @@ impl FaultSchedule {
     }
 
     /// Drops all scheduled faults and makes the active ones expire now.
-    pub fn cancel_all(&mut self, now: Duration) {
+    pub(crate) fn cancel_all(&mut self, now: Duration) {
         self.announced.clear();
         for lasting in &mut self.lasting {
             lasting.until = lasting.until.min(now);
@@ -189,22 +194,22 @@ impl FaultSchedule {
 
     /// Returns the largest client traffic multiplier of any active fault, or 1.
     #[must_use]
-    pub fn traffic_multiplier(&self) -> u32 {
+    pub(crate) fn traffic_multiplier(&self) -> u32 {
         self.lasting.iter().filter_map(|it| it.fault.client_traffic_multiplier()).max().unwrap_or(1)
     }
 
     #[must_use]
-    pub fn has_no_active_faults(&self) -> bool {
+    pub(crate) fn has_no_active_faults(&self) -> bool {
         self.lasting.is_empty()
     }
 
     #[must_use]
-    pub fn last_fault_end(&self) -> Option<Duration> {
+    pub(crate) fn last_fault_end(&self) -> Option<Duration> {
         self.last_end
     }
 
     #[must_use]
-    pub fn last_member_fault_end_time(&self) -> Option<Duration> {
+    pub(crate) fn last_member_fault_end_time(&self) -> Option<Duration> {
         self.last_end_for_members
     }
 }

@@ -15,7 +15,7 @@ pub enum Condition {
 impl Condition {
     /// Returns the condition's `type` as it appears in the status.
     #[must_use]
-    pub fn type_name(self) -> &'static str {
+    pub(crate) fn type_name(self) -> &'static str {
         match self {
             Self::Available => "Available",
             Self::Progressing => "Progressing",

@@ -21,7 +21,7 @@ pub struct Diagnostic {
 impl Diagnostic {
     /// Creates a diagnostic without a label or suggestions.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         line: usize,
         column: usize,
         length: usize,

@@ -80,7 +80,7 @@ pub enum EnvironmentSetting {
 
 impl ScenarioInfrastructure {
     /// The settings that differ from the default, in the order in which they are printed.
-    pub fn non_default_settings(&self) -> impl Iterator<Item = EnvironmentSetting> + use<> {
+    pub(crate) fn non_default_settings(&self) -> impl Iterator<Item = EnvironmentSetting> + use<> {
         let slowdown = self.kubernetes_slowdown;
         let settings = [
             (self.nodes != DEFAULT_NODE_COUNT).then_some(EnvironmentSetting::Nodes(self.nodes)),

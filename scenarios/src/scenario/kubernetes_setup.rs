@@ -41,7 +41,7 @@ pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Returns the scenario line that declares `topology`, or `None` for the default, which needs no line.
 #[must_use]
-pub fn volume_topology_sentence(topology: VolumeTopology) -> Option<&'static str> {
+pub(crate) fn volume_topology_sentence(topology: VolumeTopology) -> Option<&'static str> {
     match topology {
         VolumeTopology::Everywhere => None,
         VolumeTopology::Node => Some("volumes are node-local"),
@@ -49,15 +49,15 @@ pub fn volume_topology_sentence(topology: VolumeTopology) -> Option<&'static str
     }
 }
 
-pub const TAINTED_CONTROL_PLANE_SENTENCE: &str = "a tainted control plane node";
+pub(crate) const TAINTED_CONTROL_PLANE_SENTENCE: &str = "a tainted control plane node";
 
-pub const SERVICE_MESH_SENTENCE: &str = "a service mesh injects a sidecar into each new pod";
+pub(crate) const SERVICE_MESH_SENTENCE: &str = "a service mesh injects a sidecar into each new pod";
 
-pub const REJECT_OWNERLESS_PODS_SENTENCE: &str =
+pub(crate) const REJECT_OWNERLESS_PODS_SENTENCE: &str =
     "an admission policy rejects pods without an owner";
 
 #[must_use]
-pub fn scenario_lines_for_add_ons(installed: AdmissionAddOns) -> Vec<&'static str> {
+pub(crate) fn scenario_lines_for_add_ons(installed: AdmissionAddOns) -> Vec<&'static str> {
     let all = [
         (installed.mesh, SERVICE_MESH_SENTENCE),
         (installed.owned_pods_only, REJECT_OWNERLESS_PODS_SENTENCE),

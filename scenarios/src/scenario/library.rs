@@ -46,7 +46,7 @@ pub enum LoadError {
 /// # Errors
 ///
 /// Fails if a built-in scenario does not parse. A unit test checks that they all do.
-pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
+pub(crate) fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
     BUILT_IN_SCENARIOS.iter().map(|(name, _)| find(name)).collect()
 }
 
@@ -55,7 +55,7 @@ pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
 /// # Errors
 ///
 /// Fails if nothing matches, or a scenario cannot be read or parsed.
-pub fn find_matching(pattern_or_path: &str) -> Result<Vec<NamedScenario>, LoadError> {
+pub(crate) fn find_matching(pattern_or_path: &str) -> Result<Vec<NamedScenario>, LoadError> {
     if !pattern_or_path.contains('*') || pattern_or_path.contains('/') {
         return find(pattern_or_path).map(|entry| vec![entry]);
     }
@@ -76,7 +76,7 @@ fn matches_wildcard(pattern: &str, name: &str) -> bool {
 }
 
 #[must_use]
-pub fn built_in_scenario_text(name: &str) -> Option<&'static str> {
+pub(crate) fn built_in_scenario_text(name: &str) -> Option<&'static str> {
     BUILT_IN_SCENARIOS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 

@@ -92,7 +92,7 @@ fn pick_later_mismatch_or_merge(
 }
 
 #[must_use]
-pub fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize {
+pub(crate) fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize {
     match_sentence(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())
 }
 

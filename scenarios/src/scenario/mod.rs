@@ -12,20 +12,20 @@ pub mod condition;
 pub mod diagnostic;
 mod environment;
 mod fault_target;
-pub mod faults;
+pub(crate) mod faults;
 mod invariant;
 pub mod kubernetes_setup;
 pub mod lexer;
 pub mod library;
 pub mod matching;
-pub mod nearest;
+pub(crate) mod nearest;
 mod needs;
 mod oracle;
 pub mod parse;
-pub mod print;
+pub(crate) mod print;
 pub(crate) mod reference;
 pub mod run_options;
-pub mod schedule;
+pub(crate) mod schedule;
 pub mod sentence;
 pub mod slot;
 pub mod state;
@@ -50,7 +50,7 @@ pub use kubernetes_setup::KubernetesSetup;
 pub use oracle::Oracle;
 pub use parse::parse;
 pub use run_options::ScenarioOptions;
-pub use schedule::cron_schedule;
+pub(crate) use schedule::cron_schedule;
 pub use simulator::etcd::Version as EtcdVersion;
 pub use version::parse_version;
 
@@ -60,7 +60,7 @@ pub use crate::client::{
 };
 
 /// Maximum cluster size in a scenario. Matches the limit in the EtcdCluster schema.
-pub const MAX_CLUSTER_SIZE: u32 = 9;
+pub(crate) const MAX_CLUSTER_SIZE: u32 = 9;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
@@ -233,7 +233,7 @@ impl Expectation {
 
     /// Returns the maximum time that checking this expectation may take.
     #[must_use]
-    pub fn max_check_duration(&self) -> Duration {
+    pub(crate) fn max_check_duration(&self) -> Duration {
         match self {
             Self::Members { within, .. }
             | Self::Beside { within, .. }

@@ -2,7 +2,7 @@
 
 /// Returns the candidate closest to `text`, if it is close enough to be a typo.
 #[must_use]
-pub fn closest_match<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn closest_match<'a>(text: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let close = (text.chars().count() / 3).max(1);
     let ranked =
         candidates.iter().map(|candidate| (strsim::osa_distance(text, candidate), *candidate));

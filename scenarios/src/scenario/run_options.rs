@@ -13,7 +13,7 @@ pub struct ScenarioOptions {
 
 /// Returns the error message for a scenario that passes although it is marked as known to fail.
 #[must_use]
-pub fn unexpected_pass_message(bug_reference: &str) -> String {
+pub(crate) fn unexpected_pass_message(bug_reference: &str) -> String {
     format!(
         "the scenario passed, but its file has the line `known to fail: \"{bug_reference}\"`. If the \
         bug is fixed, remove that line"

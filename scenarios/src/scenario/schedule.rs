@@ -11,7 +11,7 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// # Errors
 ///
 /// Fails unless `interval` is a whole number of minutes that divides an hour, or of hours that divides a day.
-pub fn cron_schedule(interval: Span) -> Result<String, String> {
+pub(crate) fn cron_schedule(interval: Span) -> Result<String, String> {
     let millis = u64::try_from(interval.duration().as_millis()).unwrap_or(u64::MAX);
     let divides = |unit, whole: u64| whole.is_multiple_of(millis) && millis.is_multiple_of(unit);
     if divides(HOUR_MS, DAY_MS) {

@@ -77,7 +77,7 @@ pub struct ScenarioState {
 
 impl ScenarioState {
     #[must_use]
-    pub fn new(cluster: &Cluster, traffic: bool, own: &[UserOwnedObject]) -> Self {
+    pub(crate) fn new(cluster: &Cluster, traffic: bool, own: &[UserOwnedObject]) -> Self {
         Self {
             cluster: cluster.clone(),
             traffic,
@@ -110,7 +110,7 @@ impl ScenarioState {
     /// # Errors
     ///
     /// Fails if the instruction is invalid at this point. The message says why and how to fix it.
-    pub fn apply_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
+    pub(crate) fn apply_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(action)) => {
                 (action.row.check_and_update_state)(self, action)
@@ -147,7 +147,7 @@ impl ScenarioState {
     }
 
     #[must_use]
-    pub fn are_new_pods_or_pvcs_rejected(&self) -> bool {
+    pub(crate) fn are_new_pods_or_pvcs_rejected(&self) -> bool {
         self.fits || self.own.iter().any(UserOwnedObject::restricts_pod_or_pvc_creation)
     }
 

@@ -159,7 +159,7 @@ fn supported_version(etcd: &EtcdBinary) -> Result<EtcdVersion, WorldSetupError> 
 ///
 /// Fails if this machine lacks a requirement.
 #[cfg(target_os = "linux")]
-pub fn prepare_world_for_third_party_operator(
+pub(crate) fn prepare_world_for_third_party_operator(
     kind: WorldKind,
     etcd_path: Option<&Path>,
     adapter: &Arc<Adapter>,
@@ -185,7 +185,7 @@ fn prepare_sandboxed_world(
 }
 
 #[cfg(not(target_os = "linux"))]
-pub fn prepare_world_for_third_party_operator(
+pub(crate) fn prepare_world_for_third_party_operator(
     _kind: WorldKind,
     _etcd_path: Option<&Path>,
     _adapter: &Arc<Adapter>,
@@ -208,25 +208,6 @@ fn process_world_needs_linux(_etcd_path: Option<&Path>) -> WorldSetupError {
 }
 
 impl PreparedWorld {
-    /// Returns the only etcd version that this world can run, or `None` if there is no such limit. `--world process` has
-    /// one if it was given a single etcd binary.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the etcd binary's version is malformed or unsupported.
-    pub fn etcd_version(&self) -> Result<Option<EtcdVersion>, WorldSetupError> {
-        match self {
-            Self::Sim | Self::Kube { .. } => Ok(None),
-            #[cfg(target_os = "linux")]
-            Self::Serve { .. } => Ok(None),
-            #[cfg(target_os = "linux")]
-            Self::Process { programs, .. } => match &programs[..] {
-                [only] => supported_version(only).map(Some),
-                _ => Ok(None),
-            },
-        }
-    }
-
     /// Runs a scenario in this world.
     ///
     /// # Errors

@@ -59,7 +59,7 @@ pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSe
 /// # Errors
 ///
 /// Fails if the operator or the clients cannot start.
-pub async fn run(
+pub(crate) async fn run(
     world: &Kubernetes,
     pods: PodBackend,
     start_operator: impl AsyncFnOnce(Arc<dyn OutgoingCallInterceptor>) -> OperatorStartResult,

@@ -15,7 +15,7 @@ use super::process::ProcessFaultInjector;
 /// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
 const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);
 
-pub enum PodBackend {
+pub(crate) enum PodBackend {
     Simulated(SimPods),
     /// Each pod runs a real etcd process.
     #[cfg(target_os = "linux")]

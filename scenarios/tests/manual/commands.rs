@@ -7,7 +7,7 @@ use crate::{
 };
 
 #[derive(Debug, Default)]
-pub struct Step {
+pub(crate) struct Step {
     pub line: usize,
     pub command: String,
     pub must_fail: bool,
@@ -16,7 +16,7 @@ pub struct Step {
 }
 
 /// Returns everything that a page runs, including `setup` and `file` directives.
-pub fn steps(page: &Page) -> Outcome<Vec<Step>> {
+pub(crate) fn steps(page: &Page) -> Outcome<Vec<Step>> {
     let mut steps = Vec::new();
     for block in &page.blocks {
         if let Some(name) = &block.directives.file {
@@ -74,12 +74,12 @@ fn here_document_delimiter(command: &str) -> Option<String> {
 }
 
 /// Quotes `text` as one word for the shell.
-pub fn quote(text: &str) -> String {
+pub(crate) fn quote(text: &str) -> String {
     scenarios::report::reproduce::join(&[text.to_owned()])
 }
 
 /// Checks whether `pattern` occurs in a line of `output`. `...` matches anything, and runs of spaces are equal.
-pub fn has_match(output: &str, pattern: &str) -> bool {
+pub(crate) fn has_match(output: &str, pattern: &str) -> bool {
     let squeeze = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let pattern = squeeze(pattern);
     output.lines().map(squeeze).any(|line| {

@@ -4,21 +4,21 @@ use crate::{Outcome, page::Language};
 
 /// What exists before a manifest is applied. Each includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Given {
+pub(crate) enum Given {
     Cluster,
     Backups,
     ContinuousBackup,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Expect {
+pub(crate) enum Expect {
     Valid,
     Condition { name: String, status: String, reason: Option<String> },
     Failure,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Directives {
+pub(crate) struct Directives {
     pub given: Option<Given>,
     pub expect: Option<Expect>,
     /// Hidden commands, with their line numbers.
@@ -29,7 +29,7 @@ pub struct Directives {
 
 impl Directives {
     /// Adds the directive `text`, which is on `line` above a block of `language`.
-    pub fn add(&mut self, language: Language, line: usize, text: &str) -> Outcome {
+    pub(crate) fn add(&mut self, language: Language, line: usize, text: &str) -> Outcome {
         let (name, value) = text.split_once(':').unwrap_or((text, ""));
         let value = value.trim();
         let (applies, is_repeated) = match (name, value) {
@@ -71,7 +71,7 @@ impl Directives {
 }
 
 /// Tells directives, even misspelled ones, from other comments such as the markers of generated tables.
-pub fn is_directive(comment: &str) -> bool {
+pub(crate) fn is_directive(comment: &str) -> bool {
     let has_short_label =
         comment.split_once(':').is_some_and(|(label, _)| label.split(' ').count() <= 2);
     has_short_label

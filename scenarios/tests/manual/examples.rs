@@ -21,11 +21,11 @@ const DIRECTIVES: [(&str, &str); 7] = [
 /// Replaces the placeholder that keeps users from encrypting backups with a key that they do not have.
 const PUBLIC_KEY: &str = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
 
-pub fn paths() -> Vec<String> {
+pub(crate) fn paths() -> Vec<String> {
     list_files("examples", ".yaml")
 }
 
-pub fn blocks() -> Vec<Block> {
+pub(crate) fn blocks() -> Vec<Block> {
     let blocks = paths().into_iter().map(|path| {
         let mut directives = Directives::default();
         for (_, text) in DIRECTIVES.iter().filter(|(file, _)| *file == path) {

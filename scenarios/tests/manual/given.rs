@@ -19,7 +19,7 @@ const KEYS: [&str; 3] = ["/1-before-backup", "/2-before-target", "/3-after-targe
 const TARGET_DELAY: Duration = Duration::from_secs(2);
 
 /// Creates `demo`. With continuous backup, returns a time that can be restored.
-pub async fn create(world: &World, given: Given) -> Outcome<Option<Timestamp>> {
+pub(crate) async fn create(world: &World, given: Given) -> Outcome<Option<Timestamp>> {
     let demo = create_demo(world, given).await?;
     if given == Given::Cluster {
         return Ok(None);
@@ -62,14 +62,18 @@ async fn create_demo(world: &World, given: Given) -> Outcome<Applied> {
 }
 
 /// Replaces every RFC 3339 time in `text`.
-pub fn replace_times(text: &str, time: Timestamp) -> String {
+pub(crate) fn replace_times(text: &str, time: Timestamp) -> String {
     let words = text.split(|it: char| !it.is_ascii_alphanumeric() && !":+-.".contains(it));
     let times = words.filter(|word| word.parse::<Timestamp>().is_ok());
     times.fold(text.to_owned(), |text, old| text.replace(old, &time.to_string()))
 }
 
 /// Checks that a cluster has exactly the writes that its `bootstrap.restore` asks for.
-pub async fn check_restored_data(world: &World, given: Option<Given>, cluster: &Value) -> Outcome {
+pub(crate) async fn check_restored_data(
+    world: &World,
+    given: Option<Given>,
+    cluster: &Value,
+) -> Outcome {
     let restore = &cluster["spec"]["bootstrap"]["restore"];
     let names_a_backup = !restore["backupRef"].is_null() || restore["from"] == "first";
     let expected = match given {

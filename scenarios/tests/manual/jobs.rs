@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::Outcome;
 
 /// Checks every item, `jobs` at a time, and panics if any failed.
-pub fn check_all<T: Display + Sync>(items: &[T], jobs: usize, check: fn(&T) -> Outcome) {
+pub(crate) fn check_all<T: Display + Sync>(items: &[T], jobs: usize, check: fn(&T) -> Outcome) {
     let (queue, failures) = (Mutex::new(items.iter()), Mutex::new(Vec::new()));
     let next = || queue.lock().next();
     let work = || {

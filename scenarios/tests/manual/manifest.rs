@@ -12,7 +12,7 @@ use crate::{
     world::{Applied, World, parse_objects},
 };
 
-pub fn check(block: &Block) -> Outcome {
+pub(crate) fn check(block: &Block) -> Outcome {
     let outcome = simulate(1, async |simulation| run(&simulation, block).await);
     outcome.expect("a simulation").map_err(|error| format!("{block}: {error}"))
 }

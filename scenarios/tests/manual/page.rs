@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Language {
+pub(crate) enum Language {
     Yaml,
     Scenario,
     Console,
@@ -19,7 +19,7 @@ pub enum Language {
 }
 
 #[derive(Clone, Debug)]
-pub struct Block {
+pub(crate) struct Block {
     pub path: String,
     /// The line of the opening fence.
     pub line: usize,
@@ -30,7 +30,7 @@ pub struct Block {
 }
 
 impl Block {
-    pub fn is_tested_as(&self, language: Language) -> bool {
+    pub(crate) fn is_tested_as(&self, language: Language) -> bool {
         self.language == language && !self.directives.is_exempt
     }
 }
@@ -42,7 +42,7 @@ impl fmt::Display for Block {
 }
 
 #[derive(Debug)]
-pub struct Page {
+pub(crate) struct Page {
     pub path: String,
     pub blocks: Vec<Block>,
 }
@@ -54,11 +54,11 @@ impl fmt::Display for Page {
 }
 
 impl Page {
-    pub fn read(path: &str) -> Outcome<Self> {
+    pub(crate) fn read(path: &str) -> Outcome<Self> {
         Self::parse(path, &read_file(path))
     }
 
-    pub fn parse(path: &str, markdown: &str) -> Outcome<Self> {
+    pub(crate) fn parse(path: &str, markdown: &str) -> Outcome<Self> {
         let at = |line: usize| move |error: String| format!("{path}:{line}: {error}");
         let mut lines = (1..).zip(markdown.lines().chain([""]));
         let (mut blocks, mut comments) = (Vec::new(), Vec::new());
@@ -137,18 +137,18 @@ fn check_prose(line: &str) -> Outcome {
     }
 }
 
-pub fn repository_root() -> PathBuf {
+pub(crate) fn repository_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 /// Reads a file of the repository.
-pub fn read_file(path: &str) -> String {
+pub(crate) fn read_file(path: &str) -> String {
     fs::read_to_string(repository_root().join(path))
         .unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Lists the files under a folder of the repository, recursively and in order.
-pub fn list_files(folder: &str, suffix: &str) -> Vec<String> {
+pub(crate) fn list_files(folder: &str, suffix: &str) -> Vec<String> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(repository_root().join(folder)).expect("a folder") {
         let entry = entry.expect("a folder entry");
@@ -163,10 +163,10 @@ pub fn list_files(folder: &str, suffix: &str) -> Vec<String> {
     paths
 }
 
-pub fn manual_paths() -> Vec<String> {
+pub(crate) fn manual_paths() -> Vec<String> {
     [vec!["README.md".to_owned()], list_files("docs", ".md")].concat()
 }
 
-pub fn is_selected(path: &str) -> bool {
+pub(crate) fn is_selected(path: &str) -> bool {
     env::var("MANUAL_PAGE").unwrap_or_default().split(',').any(|part| path.contains(part))
 }

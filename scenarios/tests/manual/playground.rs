@@ -19,14 +19,14 @@ use crate::Outcome;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Dropping it also stops the playground.
-pub struct Playground {
+pub(crate) struct Playground {
     stop: oneshot::Sender<()>,
     thread: JoinHandle<Outcome>,
 }
 
 impl Playground {
     /// Returns once the playground has written `kubeconfig`.
-    pub async fn start(kubeconfig: &Path) -> Outcome<Self> {
+    pub(crate) async fn start(kubeconfig: &Path) -> Outcome<Self> {
         // The playground uses `ahash`, which the simulations in this process need to seed first.
         prepare_process().expect("ahash is still unused");
         let options = PlaygroundOptions {
@@ -52,7 +52,7 @@ impl Playground {
         Ok(playground)
     }
 
-    pub fn stop(self) -> Outcome {
+    pub(crate) fn stop(self) -> Outcome {
         drop(self.stop);
         self.thread.join().unwrap_or_else(|_| Err("the playground panicked".to_owned()))
     }

@@ -10,7 +10,7 @@ use crate::Outcome;
 
 /// Shell functions for the start of a session. The last four keep a block that lacks its `not tested` from changing the
 /// machine.
-pub const SHELL_FUNCTIONS: &str = r#"
+pub(crate) const SHELL_FUNCTIONS: &str = r#"
 refuse() { echo "the test does not run '$*': mark the block as not tested" >&2; return 127; }
 cargo() {
     local words=" $* "
@@ -27,7 +27,7 @@ export -f refuse cargo docker helm kind sudo
 "#;
 
 /// Links the workspace's programs into `folder`.
-pub fn link_built(folder: &Path) -> Outcome {
+pub(crate) fn link_built(folder: &Path) -> Outcome {
     for name in ["scenarios", "simulator", "operator", "kubectl-etcd"] {
         let program = Path::new(env!("CARGO_BIN_EXE_scenarios")).with_file_name(name);
         if !program.is_file() {
@@ -42,7 +42,7 @@ pub fn link_built(folder: &Path) -> Outcome {
 }
 
 /// Links kubectl or etcdctl into `folder`. Returns false if it is not installed.
-pub fn link_installed(folder: &Path, name: &str) -> bool {
+pub(crate) fn link_installed(folder: &Path, name: &str) -> bool {
     let variables: &[&str] =
         if name == "etcdctl" { &["ETCDCTL_BIN_3_6", "ETCDCTL_BIN"] } else { &[] };
     let configured = variables.iter().filter_map(|it| env::var(it).ok());

@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use crate::{Outcome, page::Block};
 
-pub fn check(block: &Block) -> Outcome {
+pub(crate) fn check(block: &Block) -> Outcome {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("block.scenario"), &block.text).expect("a file");
     let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));

@@ -18,7 +18,7 @@ use crate::{
 /// Far above a page's usual time, for loaded machines.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(900);
 
-pub fn check(page: &Page) -> Outcome {
+pub(crate) fn check(page: &Page) -> Outcome {
     let steps = commands::steps(page)?;
     let folder = tempfile::tempdir().expect("a folder");
     let root = folder.path();

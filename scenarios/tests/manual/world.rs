@@ -29,7 +29,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const S3_PORT: u16 = 9000;
 
-pub struct World {
+pub(crate) struct World {
     pub sim: SimWorld,
     user: Client,
     buckets: BTreeSet<String>,
@@ -40,7 +40,7 @@ pub struct World {
 }
 
 /// An object that the user has written.
-pub struct Applied {
+pub(crate) struct Applied {
     api: Api<DynamicObject>,
     pub kind: String,
     pub name: String,
@@ -48,7 +48,7 @@ pub struct Applied {
 
 impl World {
     /// Starts a cluster of three nodes or, if `has_zones`, of six nodes in three zones.
-    pub async fn start(simulation: &Simulation, has_zones: bool) -> Self {
+    pub(crate) async fn start(simulation: &Simulation, has_zones: bool) -> Self {
         let mut options = WorldOptions::new(simulation.seed);
         if has_zones {
             (options.nodes, options.places.volumes) = (6, VolumeTopology::Zone);
@@ -69,7 +69,7 @@ impl World {
     }
 
     /// Waits until a backup volume has the change log up to `revision`. The status does not show that.
-    pub async fn wait_until_archived(&self, revision: i64) -> Outcome {
+    pub(crate) async fn wait_until_archived(&self, revision: i64) -> Outcome {
         // The files are named FIRST-LAST-UNTIL.jsonl.zst.
         let last_revision = |name: &str| name.split('-').nth(1)?.parse::<i64>().ok();
         let started = Instant::now();
@@ -91,7 +91,7 @@ impl World {
     }
 
     /// Acts like `kubectl apply --server-side`, or like `kubectl create` if the name is generated.
-    pub async fn apply(&self, object: &Value) -> Outcome<Applied> {
+    pub(crate) async fn apply(&self, object: &Value) -> Outcome<Applied> {
         let api = self.api_for(object).await?;
         let written = if let Some(name) = object["metadata"]["name"].as_str() {
             let params = PatchParams::apply("kubectl").force().validation_strict();
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Acts like `kubectl patch etcdcluster demo --type merge`.
-    pub async fn patch_demo(&self, patch: &Value) -> Outcome<Applied> {
+    pub(crate) async fn patch_demo(&self, patch: &Value) -> Outcome<Applied> {
         let cluster = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster"});
         let api = self.api_for(&cluster).await?;
         let params = PatchParams::default().validation_strict();
@@ -127,7 +127,7 @@ impl World {
     }
 
     /// Creates what a reader is expected to have for `object`: its namespace, StorageClass and S3 buckets.
-    pub async fn provide_for(&mut self, object: &mut Value) -> Outcome {
+    pub(crate) async fn provide_for(&mut self, object: &mut Value) -> Outcome {
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or("default").to_owned();
         self.apply(
             &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}),
@@ -169,7 +169,7 @@ impl World {
     }
 
     /// Takes a backup of a cluster to its configured store.
-    pub async fn back_up(&self, cluster: &Value, name: &str) -> Outcome {
+    pub(crate) async fn back_up(&self, cluster: &Value, name: &str) -> Outcome {
         let backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
             "metadata": {"name": name, "namespace": cluster["metadata"]["namespace"]},
@@ -179,7 +179,7 @@ impl World {
     }
 
     /// Connects to the first member of a cluster, with the cluster's client certificate if it has one.
-    pub async fn connect(&self, cluster: &Value) -> Outcome<etcd_client::Client> {
+    pub(crate) async fn connect(&self, cluster: &Value) -> Outcome<etcd_client::Client> {
         let metadata = |key: &str| cluster["metadata"][key].as_str().unwrap_or_default();
         let (name, namespace) = (metadata("name"), metadata("namespace"));
         let secrets: Api<Secret> = Api::namespaced(self.user.clone(), namespace);
@@ -212,11 +212,11 @@ impl Applied {
         Ok(Self { api, kind, name: written.metadata.name.unwrap_or_default() })
     }
 
-    pub async fn get(&self) -> Value {
+    pub(crate) async fn get(&self) -> Value {
         json!(self.api.get(&self.name).await.expect("the object"))
     }
 
-    pub async fn wait_until(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Outcome {
+    pub(crate) async fn wait_until(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Outcome {
         let started = Instant::now();
         loop {
             let object = self.get().await;
@@ -232,7 +232,7 @@ impl Applied {
     }
 
     /// Waits for a condition in a status that reflects the latest spec.
-    pub async fn wait_for_condition(
+    pub(crate) async fn wait_for_condition(
         &self,
         name: &str,
         status: &str,
@@ -255,17 +255,17 @@ impl Applied {
         .await
     }
 
-    pub async fn wait_until_ready(&self) -> Outcome {
+    pub(crate) async fn wait_until_ready(&self) -> Outcome {
         self.wait_for_condition("Ready", "True", None).await
     }
 
-    pub async fn wait_until_completed(&self) -> Outcome {
+    pub(crate) async fn wait_until_completed(&self) -> Outcome {
         self.wait_until("Completed", |it| it["status"]["phase"] == "Completed").await
     }
 }
 
 /// Parses the documents of a YAML stream.
-pub fn parse_objects(yaml: &str) -> Outcome<Vec<Value>> {
+pub(crate) fn parse_objects(yaml: &str) -> Outcome<Vec<Value>> {
     let parse = |it| serde_saphyr::from_str(it).map_err(|error| format!("invalid YAML: {error}"));
     yaml.split("\n---\n").map(parse).collect()
 }

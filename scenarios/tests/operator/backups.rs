@@ -28,12 +28,12 @@ fn cluster_spec(size: u32, more: Value) -> Value {
     spec
 }
 
-pub fn volume_store() -> Value {
+pub(crate) fn volume_store() -> Value {
     json!({"volume": {"claimName": "backups"}})
 }
 
 /// Creates a PVC for backups and a cluster, waits until the cluster is ready, and writes the key `kept`.
-pub async fn create_cluster_with_backup_volume(stage: &Stage, size: u32, more: Value) {
+pub(crate) async fn create_cluster_with_backup_volume(stage: &Stage, size: u32, more: Value) {
     let claim: PersistentVolumeClaim = serde_json::from_value(json!({
         "metadata": {"name": "backups"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
@@ -46,16 +46,16 @@ pub async fn create_cluster_with_backup_volume(stage: &Stage, size: u32, more: V
     stage.put(0, "kept", "yes").await;
 }
 
-pub fn backup_api(stage: &Stage) -> Api<EtcdBackup> {
+pub(crate) fn backup_api(stage: &Stage) -> Api<EtcdBackup> {
     stage.objects()
 }
 
-pub async fn request_backup(stage: &Stage, name: &str) {
+pub(crate) async fn request_backup(stage: &Stage, name: &str) {
     let spec = json!({"clusterRef": {"name": "demo"}, "store": volume_store()});
     create_backup(stage, name, spec).await;
 }
 
-pub async fn create_backup(stage: &Stage, name: &str, spec: Value) {
+pub(crate) async fn create_backup(stage: &Stage, name: &str, spec: Value) {
     let backup: EtcdBackup = serde_json::from_value(json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
         "metadata": {"name": name}, "spec": spec,
@@ -64,19 +64,19 @@ pub async fn create_backup(stage: &Stage, name: &str, spec: Value) {
     backup_api(stage).create(&PostParams::default(), &backup).await.expect("an answer");
 }
 
-pub async fn backup_status(stage: &Stage, name: &str) -> EtcdBackupStatus {
+pub(crate) async fn backup_status(stage: &Stage, name: &str) -> EtcdBackupStatus {
     let backup = backup_api(stage).get(name).await.expect("an answer");
     backup.status.unwrap_or_default()
 }
 
-pub async fn wait_for_backup(stage: &Stage, name: &str) -> EtcdBackupStatus {
+pub(crate) async fn wait_for_backup(stage: &Stage, name: &str) -> EtcdBackupStatus {
     let phase = async || backup_status(stage, name).await.phase == BackupPhase::Completed;
     stage.until("backed up", phase).await;
     backup_status(stage, name).await
 }
 
 /// Returns the files on the backup volume.
-pub async fn backup_volume_files(stage: &Stage) -> Arc<InMemory> {
+pub(crate) async fn backup_volume_files(stage: &Stage) -> Arc<InMemory> {
     let claims = stage.objects::<PersistentVolumeClaim>();
     let claim = claims.get("backups").await.expect("an answer");
     let volume = claim.spec.and_then(|spec| spec.volume_name);
@@ -84,7 +84,7 @@ pub async fn backup_volume_files(stage: &Stage) -> Arc<InMemory> {
     disk.expect("a disk").non_etcd_files()
 }
 
-pub async fn delete_cluster_and_wait(stage: &Stage) {
+pub(crate) async fn delete_cluster_and_wait(stage: &Stage) {
     stage.clusters().delete("demo", &DeleteParams::default()).await.expect("an answer");
     let nothing = async || {
         let claims = stage.all::<PersistentVolumeClaim>().await;
@@ -93,7 +93,7 @@ pub async fn delete_cluster_and_wait(stage: &Stage) {
     stage.until("gone", nothing).await;
 }
 
-pub async fn create_from_backup(stage: &Stage, size: u32, from: Value) {
+pub(crate) async fn create_from_backup(stage: &Stage, size: u32, from: Value) {
     let bootstrap = json!({"bootstrap": {"restore": from}});
     stage.create_with(cluster_spec(size, bootstrap)).await;
 }
@@ -242,7 +242,7 @@ fn a_backup_may_have_any_name() {
 }
 
 /// Starts a simulated S3 server and creates a cluster that stores its backups there.
-pub async fn create_cluster_with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
+pub(crate) async fn create_cluster_with_bucket(stage: &Stage, size: u32, fields: Value) -> S3 {
     let world = &stage.sim.world;
     let store = S3::new("backups", *world.clock());
     world.serve_s3(store.clone(), "store", "store.example", 9000).await.expect("a host");

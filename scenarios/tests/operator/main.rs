@@ -23,6 +23,7 @@ mod leader_transfers;
 mod leadership;
 mod metrics;
 mod network_policy;
+#[allow(unreachable_pub)]
 mod one_cluster;
 mod permissions;
 mod plugin;
@@ -35,6 +36,7 @@ mod runs;
 mod scale_up;
 mod slow_api_server;
 mod snapshots;
+#[allow(unreachable_pub)]
 mod stage;
 mod stale_annotations;
 mod status;

@@ -12,7 +12,7 @@ use crate::{
     one_cluster::{IMAGE_VERSION, Stage},
 };
 
-pub fn plugin_session(stage: &Stage) -> Session {
+pub(crate) fn plugin_session(stage: &Stage) -> Session {
     Session {
         backend: stage.operator.create_api_clients(),
         domain: "cluster.local".to_owned(),

@@ -34,7 +34,7 @@ use crate::{
     one_cluster::Stage,
 };
 
-pub async fn current_revision(stage: &Stage) -> i64 {
+pub(crate) async fn current_revision(stage: &Stage) -> i64 {
     let mut client = stage.etcd(0).await.expect("a member");
     let answer = client.get("kept", None).await.expect("an answer");
     answer.header().expect("a header").revision()
@@ -54,7 +54,7 @@ async fn corrupt_backup(stage: &Stage, backup: &str) {
 }
 
 /// Polls `holds` every 20 seconds, and panics after about 5.5 hours of virtual time.
-pub async fn wait_up_to_hours(stage: &Stage, what: &str, holds: impl AsyncFn() -> bool) {
+pub(crate) async fn wait_up_to_hours(stage: &Stage, what: &str, holds: impl AsyncFn() -> bool) {
     for _ in 0..1000 {
         if holds().await {
             return;
@@ -64,25 +64,25 @@ pub async fn wait_up_to_hours(stage: &Stage, what: &str, holds: impl AsyncFn() -
     panic!("not {what}; status {}", stage.status().await);
 }
 
-pub async fn drill_status(stage: &Stage) -> Value {
+pub(crate) async fn drill_status(stage: &Stage) -> Value {
     stage.status().await["backup"]["drill"].clone()
 }
 
 /// Creates a cluster and waits for a completed backup named `b`.
-pub async fn create_cluster_and_backup(stage: &Stage, size: u32, more: Value) {
+pub(crate) async fn create_cluster_and_backup(stage: &Stage, size: u32, more: Value) {
     create_cluster_with_backup_volume(stage, size, more).await;
     request_backup(stage, "b").await;
     wait_for_backup(stage, "b").await;
 }
 
 /// Waits until a drill has ended and returns `status.backup.drill`.
-pub async fn wait_for_drill(stage: &Stage) -> Value {
+pub(crate) async fn wait_for_drill(stage: &Stage) -> Value {
     let ended = async || drill_status(stage).await["ended"].is_string();
     wait_up_to_hours(stage, "drilled", ended).await;
     drill_status(stage).await
 }
 
-pub async fn restore_in_place(stage: &Stage, backup: &str) -> String {
+pub(crate) async fn restore_in_place(stage: &Stage, backup: &str) -> String {
     let id = stage.status().await["clusterID"].as_str().expect("an answer").to_owned();
     let word = format!("{id}/{backup}");
     stage.annotate("etcd.etcd.io/restore", &word).await;
@@ -90,7 +90,7 @@ pub async fn restore_in_place(stage: &Stage, backup: &str) -> String {
 }
 
 /// Waits until the cluster ID differs from `earlier`.
-pub async fn wait_for_new_cluster_id(stage: &Stage, earlier: &str) {
+pub(crate) async fn wait_for_new_cluster_id(stage: &Stage, earlier: &str) {
     let other = async || stage.status().await["clusterID"] != earlier;
     stage.until("restored", other).await;
 }

@@ -15,17 +15,17 @@ use simulator::{
 use tokio::time::{Instant, sleep};
 
 /// An `apiVersion` and a `kind`.
-pub type Kind = (&'static str, &'static str);
+pub(crate) type Kind = (&'static str, &'static str);
 /// The namespace and name of an object. The namespace of a cluster-scoped object is empty.
-pub type Key<'a> = (&'a str, &'a str);
+pub(crate) type Key<'a> = (&'a str, &'a str);
 
-pub const BACKUP: Kind = ("etcd.etcd.io/v1alpha1", "EtcdBackup");
-pub const CLUSTER: Kind = ("etcd.etcd.io/v1alpha1", "EtcdCluster");
-pub const NAMESPACE: Kind = ("v1", "Namespace");
-pub const NETWORK_POLICY: Kind = ("networking.k8s.io/v1", "NetworkPolicy");
-pub const POD: Kind = ("v1", "Pod");
-pub const SERVICE: Kind = ("v1", "Service");
-pub const STATEFUL_SET: Kind = ("apps/v1", "StatefulSet");
+pub(crate) const BACKUP: Kind = ("etcd.etcd.io/v1alpha1", "EtcdBackup");
+pub(crate) const CLUSTER: Kind = ("etcd.etcd.io/v1alpha1", "EtcdCluster");
+pub(crate) const NAMESPACE: Kind = ("v1", "Namespace");
+pub(crate) const NETWORK_POLICY: Kind = ("networking.k8s.io/v1", "NetworkPolicy");
+pub(crate) const POD: Kind = ("v1", "Pod");
+pub(crate) const SERVICE: Kind = ("v1", "Service");
+pub(crate) const STATEFUL_SET: Kind = ("apps/v1", "StatefulSet");
 const CLAIM: Kind = ("v1", "PersistentVolumeClaim");
 const NODE: Kind = ("v1", "Node");
 
@@ -35,12 +35,12 @@ const OUTDATED_HASH: &str = "outdated";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
-pub struct Fleet {
+pub(crate) struct Fleet {
     pub world: World,
 }
 
 /// Runs `test` in a new world that has the CRDs, and no operator yet.
-pub fn simulate_fleet(test: impl AsyncFnOnce(&Fleet) + Send) {
+pub(crate) fn simulate_fleet(test: impl AsyncFnOnce(&Fleet) + Send) {
     let run = simulate(1, async move |simulation| {
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         let _ = tracing_subscriber::fmt().without_time().with_env_filter(filter).try_init();
@@ -55,7 +55,7 @@ pub fn simulate_fleet(test: impl AsyncFnOnce(&Fleet) + Send) {
 
 impl Fleet {
     /// Starts an operator, which runs until the returned handle is dropped.
-    pub fn start_operator(&self, options: Options) -> Operator {
+    pub(crate) fn start_operator(&self, options: Options) -> Operator {
         self.world.start_operator(options).expect("a free address")
     }
 
@@ -65,19 +65,19 @@ impl Fleet {
     }
 
     /// Returns the object, or `null` if it does not exist.
-    pub fn get(&self, kind: Kind, (namespace, name): Key) -> Arc<Value> {
+    pub(crate) fn get(&self, kind: Kind, (namespace, name): Key) -> Arc<Value> {
         let resource = self.resource(kind);
         let found = self.world.with_api_server_state(|api| api.get(&resource, namespace, name));
         found.unwrap_or_default()
     }
 
-    pub fn list(&self, kind: Kind, namespace: Option<&str>) -> Vec<Arc<Value>> {
+    pub(crate) fn list(&self, kind: Kind, namespace: Option<&str>) -> Vec<Arc<Value>> {
         let resource = self.resource(kind);
         self.world.with_api_server_state(|api| api.list(&resource, namespace))
     }
 
     /// Creates an object, and its namespace if that is missing.
-    pub fn create(&self, kind: Kind, (namespace, name): Key, mut object: Value) {
+    pub(crate) fn create(&self, kind: Kind, (namespace, name): Key, mut object: Value) {
         (object["apiVersion"], object["kind"]) = (json!(kind.0), json!(kind.1));
         object["metadata"]["name"] = json!(name);
         if !namespace.is_empty() {
@@ -94,7 +94,7 @@ impl Fleet {
     }
 
     /// Applies a JSON merge patch.
-    pub fn patch(&self, kind: Kind, key: Key, patch: Value) {
+    pub(crate) fn patch(&self, kind: Kind, key: Key, patch: Value) {
         let mut object = Value::clone(&self.get(kind, key));
         json_patch::merge(&mut object, &patch);
         let (resource, now) = (self.resource(kind), self.world.clock().now());
@@ -104,7 +104,7 @@ impl Fleet {
         updated.expect("the API server accepts the change");
     }
 
-    pub fn delete(&self, kind: Kind, (namespace, name): Key) {
+    pub(crate) fn delete(&self, kind: Kind, (namespace, name): Key) {
         let (resource, now) = (self.resource(kind), self.world.clock().now());
         let deleted = self.world.with_api_server_state(|api| {
             api.delete(now, FIELD_MANAGER, &resource, namespace, name, &DeleteOptions::default())
@@ -112,12 +112,12 @@ impl Fleet {
         deleted.expect("the object exists");
     }
 
-    pub fn create_cluster(&self, cluster: Key, spec: Value) {
+    pub(crate) fn create_cluster(&self, cluster: Key, spec: Value) {
         self.create(CLUSTER, cluster, json!({"spec": spec}));
     }
 
     /// Creates clusters with the same spec, and waits until they all match it.
-    pub async fn start_clusters(&self, clusters: &[Key<'_>], spec: Value) {
+    pub(crate) async fn start_clusters(&self, clusters: &[Key<'_>], spec: Value) {
         for cluster in clusters {
             self.create_cluster(*cluster, spec.clone());
         }
@@ -127,7 +127,7 @@ impl Fleet {
     }
 
     /// Starts one-member clusters that are backed up on `schedule`, to one volume per namespace.
-    pub async fn start_backed_up_clusters(&self, clusters: &[Key<'_>], schedule: &str) {
+    pub(crate) async fn start_backed_up_clusters(&self, clusters: &[Key<'_>], schedule: &str) {
         let claim = json!({"spec": {
             "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
         }});
@@ -141,7 +141,7 @@ impl Fleet {
     }
 
     /// Creates clusters in `namespace` that join an endpoint which accepts connections and never answers.
-    pub async fn create_hanging_clusters(&self, namespace: &str, count: usize) {
+    pub(crate) async fn create_hanging_clusters(&self, namespace: &str, count: usize) {
         let net = self.world.net();
         let host = net.add_host("silent").expect("a free address");
         let mut listener = net.bind(host, 2379).await.expect("a free port");
@@ -159,33 +159,33 @@ impl Fleet {
         }
     }
 
-    pub fn edit_spec(&self, cluster: Key, spec: Value) {
+    pub(crate) fn edit_spec(&self, cluster: Key, spec: Value) {
         self.patch(CLUSTER, cluster, json!({"spec": spec}));
     }
 
     /// Sets an annotation of the cluster, or removes it if `value` is `None`.
-    pub fn annotate(&self, cluster: Key, key: &str, value: Option<&str>) {
+    pub(crate) fn annotate(&self, cluster: Key, key: &str, value: Option<&str>) {
         self.patch(CLUSTER, cluster, json!({"metadata": {"annotations": {key: value}}}));
     }
 
-    pub fn status(&self, cluster: Key) -> Value {
+    pub(crate) fn status(&self, cluster: Key) -> Value {
         self.get(CLUSTER, cluster)["status"].clone()
     }
 
     /// Returns the number of etcd members in the cluster's status, including external ones.
-    pub fn member_count(&self, cluster: Key) -> usize {
+    pub(crate) fn member_count(&self, cluster: Key) -> usize {
         self.status(cluster)["members"].as_array().map_or(0, Vec::len)
     }
 
     /// Returns the message of a condition that has this reason.
-    pub fn message(&self, cluster: Key, reason: &str) -> Option<String> {
+    pub(crate) fn message(&self, cluster: Key, reason: &str) -> Option<String> {
         let status = self.status(cluster);
         let found = status["conditions"].as_array()?.iter().find(|it| it["reason"] == reason)?;
         found["message"].as_str().map(str::to_owned)
     }
 
     /// Makes the cluster's pods look as if the previous operator release had rendered them.
-    pub fn outdate_pods(&self, cluster: Key) {
+    pub(crate) fn outdate_pods(&self, cluster: Key) {
         let annotations = json!({
             TEMPLATE_HASH_ANNOTATION: OUTDATED_HASH,
             "etcd.etcd.io/rendering": (POD_TEMPLATE_RENDERER_VERSION - 1).to_string(),
@@ -197,24 +197,24 @@ impl Fleet {
     }
 
     /// Returns how many of the pods that [`Self::outdate_pods`] changed still exist.
-    pub fn outdated_pod_count(&self, cluster: Key) -> usize {
+    pub(crate) fn outdated_pod_count(&self, cluster: Key) -> usize {
         let pods = self.member_pods(cluster);
         let hashes = pods.iter().map(|it| &it["metadata"]["annotations"][TEMPLATE_HASH_ANNOTATION]);
         hashes.filter(|hash| hash.as_str() == Some(OUTDATED_HASH)).count()
     }
 
-    pub fn has_outdated_pod(&self, cluster: Key) -> bool {
+    pub(crate) fn has_outdated_pod(&self, cluster: Key) -> bool {
         self.outdated_pod_count(cluster) > 0
     }
 
-    pub fn member_pods(&self, (namespace, name): Key) -> Vec<Arc<Value>> {
+    pub(crate) fn member_pods(&self, (namespace, name): Key) -> Vec<Arc<Value>> {
         let mut pods = self.list(POD, Some(namespace));
         pods.retain(|pod| pod["metadata"]["labels"]["app.kubernetes.io/instance"] == name);
         pods
     }
 
     /// Taints all nodes so that new pods stay pending, or removes the taint. Running pods are not affected.
-    pub fn set_scheduling_blocked(&self, is_blocked: bool) {
+    pub(crate) fn set_scheduling_blocked(&self, is_blocked: bool) {
         let taints = is_blocked.then(|| json!([{"key": "full", "effect": "NoSchedule"}]));
         for node in self.list(NODE, None) {
             let name = node["metadata"]["name"].as_str().expect("a name");
@@ -223,7 +223,7 @@ impl Fleet {
     }
 
     /// Waits until `holds` returns `true`, and returns how long that took.
-    pub async fn until(&self, what: &str, holds: impl Fn() -> bool) -> Duration {
+    pub(crate) async fn until(&self, what: &str, holds: impl Fn() -> bool) -> Duration {
         let started = Instant::now();
         while !holds() {
             if started.elapsed() > WAIT_TIMEOUT {
@@ -238,14 +238,14 @@ impl Fleet {
     }
 
     /// Waits for a condition with this reason, and returns its message.
-    pub async fn until_reason(&self, cluster: Key<'_>, reason: &str) -> String {
+    pub(crate) async fn until_reason(&self, cluster: Key<'_>, reason: &str) -> String {
         let what = format!("{cluster:?} reports {reason}");
         self.until(&what, || self.message(cluster, reason).is_some()).await;
         self.message(cluster, reason).expect("the condition was just seen")
     }
 
     /// Waits until the cluster matches its current spec, and all its members are ready.
-    pub async fn until_settled(&self, cluster: Key<'_>) {
+    pub(crate) async fn until_settled(&self, cluster: Key<'_>) {
         let is_settled = || {
             let object = self.get(CLUSTER, cluster);
             object["status"]["observedGeneration"] == object["metadata"]["generation"]
@@ -257,12 +257,12 @@ impl Fleet {
 }
 
 /// Returns the spec of a one-member cluster that joins the etcd cluster at `host`.
-pub fn joining_spec(host: &str) -> Value {
+pub(crate) fn joining_spec(host: &str) -> Value {
     json!({"size": 1, "bootstrap": {"join": {"endpoints": [format!("http://{host}:2379")]}}})
 }
 
 /// Returns the value of an operator metric that has no labels.
-pub fn metric_value(metrics: &Metrics, name: &str) -> f64 {
+pub(crate) fn metric_value(metrics: &Metrics, name: &str) -> f64 {
     let (text, prefix) =
         (metrics.encode_text().expect("metrics"), format!("etcd_operator_{name} "));
     let value = text.lines().find_map(|line| line.strip_prefix(&prefix)?.parse().ok());

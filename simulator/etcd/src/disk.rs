@@ -143,7 +143,8 @@ impl Disk {
     }
 
     /// Corrupts every database on the disk, so that the next start panics.
-    pub fn corrupt_database(&self) {
+    #[cfg(test)]
+    pub(crate) fn corrupt_database(&self) {
         self.inner.lock().dirs.values_mut().for_each(|dir| dir.corrupt_database = true);
     }
 
@@ -167,7 +168,8 @@ impl Disk {
 
     /// Whether the disk has no etcd write-ahead log.
     #[must_use]
-    pub fn has_no_wal(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn has_no_wal(&self) -> bool {
         self.inner.lock().dirs.values().all(|dir| dir.identity.is_none())
     }
 

@@ -6,7 +6,7 @@ use super::auth::AuthFailure;
 
 /// An error that etcd returns for a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
+pub(crate) enum Failure {
     #[error("etcdserver: key is not provided")]
     EmptyKey,
     #[error("etcdserver: key not found")]
@@ -91,7 +91,7 @@ pub enum Failure {
 
 impl Failure {
     #[must_use]
-    pub fn code(&self) -> Code {
+    pub(crate) fn code(&self) -> Code {
         use Failure::*;
         match self {
             EmptyKey | KeyNotFound | ValueProvided | LeaseProvided | DuplicateKey | TooManyOps

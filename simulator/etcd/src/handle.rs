@@ -124,7 +124,8 @@ impl ProcessHandle {
 
     /// Returns the number of client calls per gRPC method.
     #[must_use]
-    pub fn call_counts(&self) -> BTreeMap<&'static str, u64> {
+    #[cfg(test)]
+    pub(crate) fn call_counts(&self) -> BTreeMap<&'static str, u64> {
         self.shared.calls.lock().clone()
     }
 }

@@ -6,7 +6,7 @@ use sha1::{Digest, Sha1};
 /// - For an initial member of a cluster, pass the cluster token as `token`, and `None` as `added_at`.
 /// - For a member added by `member add`, pass an empty `token`, and the Unix time in seconds as `added_at`.
 #[must_use]
-pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u64 {
+pub(crate) fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     urls.sort_unstable();
     let mut text = urls.concat() + token;
@@ -17,7 +17,7 @@ pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u6
 }
 
 #[must_use]
-pub fn cluster_id(members: impl IntoIterator<Item = u64>) -> u64 {
+pub(crate) fn cluster_id(members: impl IntoIterator<Item = u64>) -> u64 {
     let mut ids: Vec<u64> = members.into_iter().collect();
     ids.sort_unstable();
     let bytes: Vec<u8> = ids.into_iter().flat_map(u64::to_be_bytes).collect();

@@ -59,7 +59,7 @@ pub use disk::Disk;
 pub use handle::ProcessHandle;
 pub use process::ProcessExit;
 pub use restore::{RestoreError, restore};
-pub use version::{ParseVersionError, Quirks, Version};
+pub use version::{ParseVersionError, Version};
 
 use config::Config;
 use handle::ServerSlot;

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt};
 
 /// A validated etcd peer or client URL of the form `scheme://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Url {
+pub(crate) struct Url {
     text: String,
     host: String,
     port: u16,
@@ -14,14 +14,14 @@ pub struct Url {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidUrl(String);
+pub(crate) struct InvalidUrl(String);
 
 impl Url {
     /// Parses one URL.
     ///
     /// # Errors
     /// Fails if the scheme is not `http` or `https`, the port is missing, or the URL has a path.
-    pub fn parse(text: &str) -> Result<Self, InvalidUrl> {
+    pub(crate) fn parse(text: &str) -> Result<Self, InvalidUrl> {
         let text = text.trim();
         let rest = match text.split_once("://") {
             Some(("http" | "https", rest)) => rest,
@@ -47,7 +47,7 @@ impl Url {
     }
 
     #[must_use]
-    pub fn is_secure(&self) -> bool {
+    pub(crate) fn is_secure(&self) -> bool {
         self.text.starts_with("https")
     }
 
@@ -55,7 +55,7 @@ impl Url {
     ///
     /// # Errors
     /// Fails if the list is empty or any URL is invalid.
-    pub fn parse_list(text: &str) -> Result<Vec<Self>, InvalidUrl> {
+    pub(crate) fn parse_list(text: &str) -> Result<Vec<Self>, InvalidUrl> {
         let parts: Vec<&str> = text.split(',').collect();
         Self::parse_all(&parts)
     }
@@ -64,7 +64,7 @@ impl Url {
     ///
     /// # Errors
     /// Fails if the list is empty or any URL is invalid.
-    pub fn parse_all<S: AsRef<str>>(texts: &[S]) -> Result<Vec<Self>, InvalidUrl> {
+    pub(crate) fn parse_all<S: AsRef<str>>(texts: &[S]) -> Result<Vec<Self>, InvalidUrl> {
         if texts.is_empty() {
             return Err(InvalidUrl("no valid URLs given".to_owned()));
         }
@@ -75,18 +75,18 @@ impl Url {
     }
 
     #[must_use]
-    pub fn scheme(&self) -> &str {
+    pub(crate) fn scheme(&self) -> &str {
         if self.is_secure() { "https" } else { "http" }
     }
 
     /// Returns the host name or IP address, without IPv6 brackets.
     #[must_use]
-    pub fn host(&self) -> &str {
+    pub(crate) fn host(&self) -> &str {
         &self.host
     }
 
     #[must_use]
-    pub fn port(&self) -> u16 {
+    pub(crate) fn port(&self) -> u16 {
         self.port
     }
 }
@@ -98,7 +98,7 @@ impl fmt::Display for Url {
 }
 
 #[must_use]
-pub fn urls_to_strings(urls: &[Url]) -> Vec<String> {
+pub(crate) fn urls_to_strings(urls: &[Url]) -> Vec<String> {
     urls.iter().map(Url::to_string).collect()
 }
 
@@ -106,7 +106,7 @@ pub fn urls_to_strings(urls: &[Url]) -> Vec<String> {
 ///
 /// # Errors
 /// Fails if a name is empty or a URL is invalid.
-pub fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Vec<Url>>, InvalidUrl> {
+pub(crate) fn parse_initial_cluster(text: &str) -> Result<BTreeMap<String, Vec<Url>>, InvalidUrl> {
     let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
     for pair in text.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
         // An entry without `=` is treated as a name with an empty URL.

@@ -25,12 +25,12 @@ impl Version {
 
     /// Returns the corresponding cluster version, which has patch number 0, for example `3.5.0`.
     #[must_use]
-    pub const fn to_cluster_version(self) -> Self {
+    pub(crate) const fn to_cluster_version(self) -> Self {
         Self { patch: 0, ..self }
     }
 
     #[must_use]
-    pub fn quirks(self) -> Quirks {
+    pub(crate) fn quirks(self) -> Quirks {
         let since_36 = self >= Self::new(3, 6, 0);
         // A fix is backported to each minor release in a different patch release.
         let fixed = |in_35, in_36| match (self.major, self.minor) {
@@ -91,7 +91,7 @@ impl FromStr for Version {
 /// Which members get the CORRUPT alarm when hashes differ after a compaction (`CompactHashCheck` in etcd's
 /// `server/etcdserver/corrupt.go` at v3.5.6, v3.5.21 and v3.6.14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CorruptAlarmTargetRule {
+pub(crate) enum CorruptAlarmTargetRule {
     /// Raises an alarm for the first member whose hash differs from the leader's, even if the leader is corrupt.
     WhoDiffersFromTheLeader,
     /// The alarm names no member. It has member ID 0, which means that etcd cannot tell which member is corrupt.
@@ -103,7 +103,7 @@ pub enum CorruptAlarmTargetRule {
 
 /// Behaviour that differs between etcd releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Quirks {
+pub(crate) struct Quirks {
     /// Whether `member add` requires all voters to have been connected for 5 s. If `false`, it is enough that the
     /// connected voters would form a quorum after the addition (etcd pull requests 21667 and 21669).
     pub add_needs_every_voter: bool,

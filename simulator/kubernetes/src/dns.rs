@@ -59,7 +59,7 @@ pub struct DnsZone {
 
 impl DnsZone {
     #[must_use]
-    pub fn new(timings: &Timings) -> Self {
+    pub(crate) fn new(timings: &Timings) -> Self {
         Self {
             ttl: timings.dns_cache,
             negative_ttl: timings.dns_negative_cache,
@@ -71,19 +71,24 @@ impl DnsZone {
 
     /// Whether a change affects DNS, that is, concerns a Service or an EndpointSlice.
     #[must_use]
-    pub fn is_affected_by(change: &ObjectChange) -> bool {
+    pub(crate) fn is_affected_by(change: &ObjectChange) -> bool {
         change.is_for_resource(&SERVICES) || change.is_for_resource(&ENDPOINT_SLICES)
     }
 
     /// Records a Service or EndpointSlice change that happened at `now`. DNS lookups see the change from `visible_at`
     /// onwards.
-    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, visible_at: Timestamp) {
+    pub(crate) fn queue_change(
+        &mut self,
+        change: &ObjectChange,
+        now: Timestamp,
+        visible_at: Timestamp,
+    ) {
         self.table.apply_due_updates(now);
         self.table.enqueue_change(change, visible_at, parse_service, parse_endpoint_slice);
     }
 
     /// Resolves a name at time `now`. Returns no addresses if the name does not exist.
-    pub fn lookup(&mut self, name: &str, now: Timestamp) -> Vec<IpAddr> {
+    pub(crate) fn lookup(&mut self, name: &str, now: Timestamp) -> Vec<IpAddr> {
         self.table.apply_due_updates(now);
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         if let Some(cached) = self.cache.get(&name).filter(|cached| cached.until > now) {

@@ -49,7 +49,7 @@ impl Firewall {
     }
 
     /// Updates the cache with a change to a pod, namespace or NetworkPolicy.
-    pub fn apply_object_change(&mut self, change: &ObjectChange) {
+    pub(crate) fn apply_object_change(&mut self, change: &ObjectChange) {
         let known = if change.is_for_resource(&PODS) {
             &mut self.pods
         } else if change.is_for_resource(&NAMESPACES) {

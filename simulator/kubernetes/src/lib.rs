@@ -15,7 +15,7 @@ pub mod kubelet;
 pub mod object;
 pub mod proxy;
 pub mod runtime;
-pub mod schema;
+mod schema;
 pub mod selector;
 
 pub use cluster::{

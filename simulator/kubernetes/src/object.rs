@@ -5,11 +5,11 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::api::condition;
-pub use crate::api::condition::upsert_condition as set_condition;
+pub(crate) use crate::api::condition::upsert_condition as set_condition;
 
 /// The namespace and name that identify an object within its resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ObjectKey {
+pub(crate) struct ObjectKey {
     /// The namespace, or an empty string for a cluster-scoped object.
     pub namespace: String,
     pub name: String,
@@ -17,12 +17,12 @@ pub struct ObjectKey {
 
 impl ObjectKey {
     #[must_use]
-    pub fn from_object(object: &Value) -> Self {
+    pub(crate) fn from_object(object: &Value) -> Self {
         Self::new(object.namespace(), object.name())
     }
 
     #[must_use]
-    pub fn new(namespace: &str, name: &str) -> Self {
+    pub(crate) fn new(namespace: &str, name: &str) -> Self {
         Self { namespace: namespace.to_owned(), name: name.to_owned() }
     }
 }
@@ -167,7 +167,7 @@ impl Meta for Value {
 
 /// Formats a time as a Kubernetes timestamp: RFC 3339 in whole seconds.
 #[must_use]
-pub fn timestamp_to_json(time: Timestamp) -> Value {
+pub(crate) fn timestamp_to_json(time: Timestamp) -> Value {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
 }
 
@@ -177,7 +177,7 @@ pub fn timestamp_from_json(value: &Value) -> Option<Timestamp> {
 }
 
 #[must_use]
-pub fn controller_reference(api_version: &str, kind: &str, owner: &Value) -> Value {
+pub(crate) fn controller_reference(api_version: &str, kind: &str, owner: &Value) -> Value {
     json!({
         "apiVersion": api_version, "kind": kind, "name": owner.name(), "uid": owner.uid(),
         "controller": true, "blockOwnerDeletion": true,
@@ -199,7 +199,7 @@ pub(crate) fn with_conditions(
 }
 
 /// Adds a finalizer if it is not there yet.
-pub fn add_finalizer(object: &mut Value, finalizer: &str) {
+pub(crate) fn add_finalizer(object: &mut Value, finalizer: &str) {
     if object.has_finalizer(finalizer) {
         return;
     }
@@ -210,7 +210,7 @@ pub fn add_finalizer(object: &mut Value, finalizer: &str) {
     }
 }
 
-pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
+pub(crate) fn remove_finalizer(object: &mut Value, finalizer: &str) {
     let Some(list) = object["metadata"]["finalizers"].as_array_mut() else { return };
     list.retain(|entry| entry != finalizer);
     if list.is_empty()
@@ -221,7 +221,10 @@ pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
 }
 
 /// Returns the JSON object at `path`, creating it and its parents if they are missing.
-pub fn ensure_object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String, Value> {
+pub(crate) fn ensure_object_at<'a>(
+    value: &'a mut Value,
+    path: &[&str],
+) -> &'a mut Map<String, Value> {
     let mut here = value;
     for field in path {
         here = &mut here[*field];

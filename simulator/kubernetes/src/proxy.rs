@@ -48,7 +48,12 @@ pub struct Proxy {
 
 impl Proxy {
     /// Queues a change to a Service or EndpointSlice. Routing reflects the change from `effective_at` onwards.
-    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, effective_at: Timestamp) {
+    pub(crate) fn queue_change(
+        &mut self,
+        change: &ObjectChange,
+        now: Timestamp,
+        effective_at: Timestamp,
+    ) {
         self.table.apply_due_updates(now);
         self.table.enqueue_change(change, effective_at, parse_service, parse_endpoint_slice);
     }
@@ -70,14 +75,6 @@ impl Proxy {
         let index = *turn % endpoints.len();
         *turn += 1;
         endpoints.into_iter().nth(index).map_or(Route::Refused, Route::To)
-    }
-
-    /// Picks the endpoint for a new connection to `ip:port`. `None` if no ready Service endpoint serves that address.
-    pub fn pick_endpoint(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
-        match self.route(ip, port, now) {
-            Route::To(endpoint) => Some(endpoint),
-            Route::Direct | Route::Refused => None,
-        }
     }
 }
 

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 #[must_use]
-pub fn selects(selector: &Value, labels: &Value) -> bool {
+pub(crate) fn selects(selector: &Value, labels: &Value) -> bool {
     let mut expressions = selector["matchExpressions"].as_array().into_iter().flatten();
     selector.is_object()
         && has_all_labels(&selector["matchLabels"], labels)
@@ -19,7 +19,7 @@ pub fn has_all_labels(required: &Value, labels: &Value) -> bool {
 }
 
 #[must_use]
-pub fn matches_expression(expression: &Value, labels: &Value) -> bool {
+pub(crate) fn matches_expression(expression: &Value, labels: &Value) -> bool {
     let found = labels[expression["key"].as_str().unwrap_or_default()].as_str();
     let values = expression["values"].as_array().map_or(&[][..], Vec::as_slice);
     let listed = |found: &str| values.iter().any(|value| value == found);

@@ -46,7 +46,7 @@ pub use real_time::run_in_real_time;
 pub use sim::{Latency, LeakedTasks, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};
 
-pub const GIGABIT_BYTES_PER_SEC: u64 = 125_000_000;
+pub(crate) const GIGABIT_BYTES_PER_SEC: u64 = 125_000_000;
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 

@@ -71,9 +71,4 @@ impl Trace {
         let record = self.inner.lock();
         record.lines.iter().filter(|line| line.ordinal >= first_index).cloned().collect()
     }
-
-    #[must_use]
-    pub fn next_line_index(&self) -> u64 {
-        self.inner.lock().next
-    }
 }

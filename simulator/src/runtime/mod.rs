@@ -135,7 +135,7 @@ impl SimRuntime {
     /// Sets the firewall that enforces NetworkPolicies. The runtime registers each node's address with the firewall, so
     /// that kubelet probes are not blocked.
     #[must_use]
-    pub fn with_firewall(self, firewall: Arc<Mutex<Firewall>>) -> Self {
+    pub(crate) fn with_firewall(self, firewall: Arc<Mutex<Firewall>>) -> Self {
         self.inner.lock().firewall = firewall;
         self
     }
@@ -176,7 +176,7 @@ impl SimRuntime {
 
     /// Returns the simulated host that represents `node` on the network. Kubelet probes are sent from that host.
     #[must_use]
-    pub fn node_host_id(&self, node: &str) -> Option<HostId> {
+    pub(crate) fn node_host_id(&self, node: &str) -> Option<HostId> {
         self.inner.lock().nodes.get(node).copied()
     }
 

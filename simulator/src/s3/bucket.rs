@@ -69,7 +69,7 @@ impl S3Response {
     }
 
     #[must_use]
-    pub fn from_error(status: StatusCode, code: &str, message: &str) -> Self {
+    pub(crate) fn from_error(status: StatusCode, code: &str, message: &str) -> Self {
         let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
         Self::new(status).with_xml_body(body)
     }
@@ -107,17 +107,6 @@ impl Bucket {
     /// Stores an object directly, bypassing the S3 API, unless the key exists.
     pub fn insert_if_absent(&mut self, key: &str, content: Bytes, modified: Timestamp) {
         self.objects.entry(key.to_owned()).or_insert(StoredObject { content, modified });
-    }
-
-    /// Flips one bit of an object to simulate bit rot. Returns `false` if the object is missing or empty.
-    pub fn corrupt_object(&mut self, key: &str) -> bool {
-        let Some(object) = self.objects.get_mut(key) else { return false };
-        let mut content = object.content.to_vec();
-        let middle = content.len() / 2;
-        let Some(byte) = content.get_mut(middle) else { return false };
-        *byte ^= 1;
-        object.content = content.into();
-        true
     }
 
     /// Handles an S3 request for `/BUCKET/KEY`.

@@ -61,7 +61,7 @@ pub(super) fn write_kubeconfig(
     fs::write(path, render_kubeconfig(address, certificates)).map_err(failed)
 }
 
-pub fn remove_generated_kubeconfig(path: &Path) {
+pub(crate) fn remove_generated_kubeconfig(path: &Path) {
     if fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_FILE_HEADER)) {
         // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);

@@ -25,12 +25,13 @@ use tokio::signal::unix::{SignalKind, signal};
 
 pub use self::{
     envtest::{EnvtestError, EnvtestProgram, write_envtest_assets},
-    etcd::{ParseClusterSpecError, StandaloneEtcdSpec},
+    etcd::StandaloneEtcdSpec,
     hosts::HostsFileError,
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
     playground::{PlaygroundOptions, run_playground_until_stopped},
 };
+
 use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile, tls::GeneratedCertificates};
 use crate::{
     clock::Clock,
@@ -103,7 +104,7 @@ pub async fn serve(options: &ServeOptions, out: &mut (dyn Write + Send)) -> Resu
 ///
 /// # Errors
 /// If the cluster cannot start, or its control plane crashes.
-pub async fn serve_with_hosts_file(
+pub(crate) async fn serve_with_hosts_file(
     options: &ServeOptions,
     hosts_file: Option<&Path>,
     out: &mut (dyn Write + Send),

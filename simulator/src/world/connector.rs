@@ -42,7 +42,7 @@ impl Connector {
 
     /// Sets the TLS configuration. `None` means plaintext.
     #[must_use]
-    pub fn with_tls(self, tls: Option<TlsClient>) -> Self {
+    pub(crate) fn with_tls(self, tls: Option<TlsClient>) -> Self {
         Self { tls, ..self }
     }
 

@@ -86,7 +86,7 @@ impl World {
         Ok(())
     }
 
-    pub fn serve_api_on_listener(&self, listener: Box<dyn Listener>) {
+    pub(crate) fn serve_api_on_listener(&self, listener: Box<dyn Listener>) {
         self.spawn_api_server_on_host(self.inner.api_host, listener, Arc::clone(&self.inner.api));
     }
 

@@ -66,9 +66,10 @@ pub use interceptor::{
     WatchRewriter,
 };
 pub use rbac_access::RbacRequestAttributes;
-pub use resolver::{ServiceRouter, SimulatedNameResolver};
+pub(crate) use resolver::ServiceRouter;
+pub use resolver::SimulatedNameResolver;
 
-pub const API_SERVER_DNS_NAME: &str = "kubernetes.default.svc";
+pub(crate) const API_SERVER_DNS_NAME: &str = "kubernetes.default.svc";
 pub const API_PORT: u16 = 6443;
 
 #[derive(Clone, Debug)]
@@ -89,11 +90,6 @@ impl WorldOptions {
         Self { seed, nodes: 3, timings, places, workers }
     }
 }
-
-/// The former name of [`Platform`], kept for compatibility.
-pub type Ground = Platform;
-/// The former name of [`RuntimeContext`], kept for compatibility.
-pub type Station = RuntimeContext;
 
 /// The network, clock and trace on which a [`World`] runs.
 #[derive(Clone)]
@@ -210,7 +206,7 @@ impl World {
         Ok(world)
     }
 
-    pub async fn wait_for_control_plane_crash(&self) {
+    pub(crate) async fn wait_for_control_plane_crash(&self) {
         let mut control_plane_alive = self.inner.control_plane_alive.clone();
         while control_plane_alive.changed().await.is_ok() {}
     }

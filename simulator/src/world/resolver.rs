@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::net::Resolve;
 
 /// Routes Service cluster IPs to endpoints, like kube-proxy.
-pub trait ServiceRouter: Send + Sync {
+pub(crate) trait ServiceRouter: Send + Sync {
     /// Returns the address to which a connection for `to` should go. For a Service address, this is one of the
     /// Service's endpoints. Any other address is returned unchanged.
     ///
@@ -35,7 +35,7 @@ pub struct SimulatedNameResolver {
 }
 
 impl SimulatedNameResolver {
-    pub fn new(dns: Arc<dyn Resolve>, services: Arc<dyn ServiceRouter>) -> Self {
+    pub(crate) fn new(dns: Arc<dyn Resolve>, services: Arc<dyn ServiceRouter>) -> Self {
         Self { own: Arc::default(), dns, services, dns_fails: Arc::default() }
     }
 

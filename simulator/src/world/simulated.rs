@@ -56,7 +56,7 @@ impl SimWorld {
     ///
     /// # Errors
     /// If the network has too few addresses.
-    pub async fn start_on_platform(
+    pub(crate) async fn start_on_platform(
         platform: Platform,
         options: WorldOptions,
         versions: Vec<Version>,

@@ -5,6 +5,7 @@ mod budgets;
 mod client;
 mod custom;
 mod edits;
+#[allow(unreachable_pub)]
 pub(crate) mod harness;
 mod kubectl;
 mod life;

@@ -22,13 +22,13 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{net::TcpListener, process::Command, sync::watch, time::timeout};
 
-pub const CLUSTER_ID: &str = "9d3f0c1b2a4e5f60";
+pub(crate) const CLUSTER_ID: &str = "9d3f0c1b2a4e5f60";
 const FAILED_BACKUP_NAME: &str = "demo-by-hand-1";
 
 /// A scripted operator: given the restore annotation after a patch, returns the successive condition lists to write.
 type ScriptedOperator = fn(Option<&str>) -> Vec<Value>;
 
-pub struct MockApiServer {
+pub(crate) struct MockApiServer {
     pub address: String,
     folder: TempDir,
     /// Every state of the cluster. A state's `resourceVersion` is its index plus one.
@@ -38,7 +38,7 @@ pub struct MockApiServer {
 }
 
 /// Builds a condition with status `True` and a message derived from its reason.
-pub fn condition(type_: &str, reason: &str) -> Value {
+pub(crate) fn condition(type_: &str, reason: &str) -> Value {
     json!({
         "type": type_, "status": "True", "reason": reason, "message": format!("details of {reason}"),
         "lastTransitionTime": "2026-12-20T10:03:00Z",
@@ -47,11 +47,11 @@ pub fn condition(type_: &str, reason: &str) -> Value {
 
 impl MockApiServer {
     /// Starts a server whose operator never responds.
-    pub async fn start_idle() -> Arc<Self> {
+    pub(crate) async fn start_idle() -> Arc<Self> {
         Self::start(|_| Vec::new()).await
     }
 
-    pub async fn start(operator: ScriptedOperator) -> Arc<Self> {
+    pub(crate) async fn start(operator: ScriptedOperator) -> Arc<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let mut status = json!(operator::api::EtcdClusterStatus::default());
         status["clusterID"] = json!(CLUSTER_ID);
@@ -81,12 +81,12 @@ impl MockApiServer {
         mock
     }
 
-    pub fn temp_path(&self, file: &str) -> PathBuf {
+    pub(crate) fn temp_path(&self, file: &str) -> PathBuf {
         self.folder.path().join(file)
     }
 
     /// Writes the kubeconfig with this entry for the Kubernetes cluster.
-    pub fn set_cluster_entry(&self, cluster: &Value) {
+    pub(crate) fn set_cluster_entry(&self, cluster: &Value) {
         let kubeconfig = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "mock",
             "clusters": [{"name": "mock", "cluster": cluster}],
@@ -95,34 +95,34 @@ impl MockApiServer {
         fs::write(self.temp_path("config"), kubeconfig.to_string()).expect("to write");
     }
 
-    pub fn plugin_command(&self, line: &str) -> Command {
+    pub(crate) fn plugin_command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kubectl-etcd"));
         command.args(line.split(' ')).env_clear().env("KUBECONFIG", self.temp_path("config"));
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
     }
 
-    pub async fn run_plugin(&self, line: &str) -> PluginOutput {
+    pub(crate) async fn run_plugin(&self, line: &str) -> PluginOutput {
         run_to_completion(self.plugin_command(line)).await
     }
 
-    pub fn annotation(&self, name: &str) -> Option<String> {
+    pub(crate) fn annotation(&self, name: &str) -> Option<String> {
         let annotations = &self.cluster()["metadata"]["annotations"];
         annotations[format!("etcd.etcd.io/{name}")].as_str().map(str::to_owned)
     }
 
-    pub fn set_restore_annotation(&self, value: &str) {
+    pub(crate) fn set_restore_annotation(&self, value: &str) {
         self.update_cluster(|it| {
             it["metadata"]["annotations"] = json!({"etcd.etcd.io/restore": value})
         });
     }
 
-    pub fn set_conditions(&self, conditions: Value) {
+    pub(crate) fn set_conditions(&self, conditions: Value) {
         self.update_cluster(|cluster| cluster["status"]["conditions"] = conditions);
     }
 
     /// Sets a condition whose message requests the approval `word`.
-    pub fn request_approval(&self, word: &str, value: &str) {
+    pub(crate) fn request_approval(&self, word: &str, value: &str) {
         let mut degraded = condition("Degraded", "QuorumLost");
         degraded["message"] = json!(format!(
             "`kubectl annotate etcdcluster demo -n default --overwrite etcd.etcd.io/{word}={value}`"
@@ -131,7 +131,7 @@ impl MockApiServer {
     }
 
     /// Waits until the cluster has a restore annotation.
-    pub async fn wait_for_restore_request(&self) {
+    pub(crate) async fn wait_for_restore_request(&self) {
         let mut changes = self.history.subscribe();
         while self.annotation("restore").is_none() {
             let changed = timeout(Duration::from_secs(60), changes.changed()).await;
@@ -139,7 +139,7 @@ impl MockApiServer {
         }
     }
 
-    pub fn update_cluster(&self, change: impl FnOnce(&mut Value)) {
+    pub(crate) fn update_cluster(&self, change: impl FnOnce(&mut Value)) {
         let mut cluster = self.cluster();
         change(&mut cluster);
         self.history.send_modify(|history| {
@@ -223,13 +223,13 @@ fn error_response(code: u16) -> (u16, Value) {
 }
 
 #[derive(Debug)]
-pub struct PluginOutput {
+pub(crate) struct PluginOutput {
     code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-pub async fn run_to_completion(mut command: Command) -> PluginOutput {
+pub(crate) async fn run_to_completion(mut command: Command) -> PluginOutput {
     let output = timeout(Duration::from_secs(60), command.output()).await;
     let output = output.expect("it ends").expect("it starts");
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
@@ -242,12 +242,12 @@ pub async fn run_to_completion(mut command: Command) -> PluginOutput {
 
 impl PluginOutput {
     #[track_caller]
-    pub fn assert_succeeded(&self) {
+    pub(crate) fn assert_succeeded(&self) {
         assert_eq!(self.code, Some(0), "{self:?}");
     }
 
     #[track_caller]
-    pub fn assert_failed(&self, messages: &[&str]) {
+    pub(crate) fn assert_failed(&self, messages: &[&str]) {
         assert_eq!(self.code, Some(1), "{self:?}");
         assert!(messages.iter().all(|it| self.stderr.contains(it)), "{self:?}");
     }

@@ -19,7 +19,7 @@ pub(super) const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 const FULL_BACKUP_NEEDED_MESSAGE: &str = "so a full backup is needed. The operator will take one";
 
 #[derive(Debug, thiserror::Error)]
-pub enum ArchiverError {
+pub(crate) enum ArchiverError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The backups in the store cannot be listed or read.
@@ -86,7 +86,7 @@ impl ArchiverError {
 
 /// An error that ends one connection to a member. Reconnecting may help.
 #[derive(Debug, thiserror::Error)]
-pub enum ConnectionError {
+pub(crate) enum ConnectionError {
     #[error("a request to the member failed")]
     Connection(#[from] etcd_client::Error),
     /// The linearizable read failed, because the member has no leader or rejected the request.

@@ -34,7 +34,7 @@ use super::{
     packing::EncryptionRecipients, store::open_store_with_retry_timeout,
 };
 use crate::{etcd::MemberClient, tls::TlsClient};
-pub use error::{ArchiverError, ConnectionError};
+pub(crate) use error::{ArchiverError, ConnectionError};
 use error::{ConnectionOrFatalError, WATCH_DELIVERY_TIMEOUT};
 use health::ArchiverHealth;
 use log_writer::ChangeLogWriter;

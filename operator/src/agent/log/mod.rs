@@ -43,7 +43,7 @@ const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 /// - A restore, which changes the etcd cluster ID (`cluster`).
 /// - A quorum recovery, which may reuse revision numbers. It keeps the cluster ID and increments `recoveries`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RevisionHistoryId {
+pub(crate) struct RevisionHistoryId {
     pub cluster: u64,
     pub recoveries: u32,
 }
@@ -60,7 +60,7 @@ impl RevisionHistoryId {
     "{0:?} is not a valid cluster history ID. Expected a value such as 7c1e-0, where 7c1e is the \
      etcd cluster ID and 0 is the number of quorum recoveries"
 )]
-pub struct InvalidRevisionHistoryId(String);
+pub(crate) struct InvalidRevisionHistoryId(String);
 
 impl fmt::Display for RevisionHistoryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

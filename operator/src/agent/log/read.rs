@@ -15,7 +15,7 @@ use crate::agent::packing::{ChunkStream, UnpackError, decompress_stream};
 const MAX_LINE_BYTES: usize = 256 << 20;
 
 #[derive(Debug, thiserror::Error)]
-pub enum ChangeLogReadError {
+pub(crate) enum ChangeLogReadError {
     /// Downloading, decrypting or decompressing the file failed.
     #[error(transparent)]
     Packed(#[from] UnpackError),

@@ -14,7 +14,7 @@ use crate::{
 const MAX_DECRYPTION_KEY_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
-pub enum KeyFileError {
+pub(crate) enum KeyFileError {
     #[error("failed to read the secret keys in {0}")]
     File(String, #[source] object_store::Error),
     #[error("--identity was given a secret key: pass the path of the key file instead")]
@@ -22,7 +22,7 @@ pub enum KeyFileError {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DecryptionKeyError {
+pub(crate) enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and set \
          spec.backup.identitySecretRef or spec.bootstrap.restore.identitySecretRef. Outside \

@@ -23,7 +23,7 @@ const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
 /// An error while downloading, decrypting or decompressing a file.
 #[derive(Debug, thiserror::Error)]
-pub enum UnpackError {
+pub(crate) enum UnpackError {
     #[error(transparent)]
     Store(#[from] object_store::Error),
     /// No secret key decrypts the file.

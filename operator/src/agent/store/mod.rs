@@ -35,7 +35,7 @@ use crate::{
 };
 
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub(crate) enum StoreError {
     /// The credentials Secret lacks a required key.
     #[error("no credentials for the store: key {0} is missing or empty in the store's Secret")]
     NoCredentials(&'static str),

@@ -38,7 +38,7 @@ const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 const QUEUED_BACKUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 
 /// The observed state of an EtcdBackup, its cluster and its pod.
-pub struct ObservedBackup<'a> {
+pub(crate) struct ObservedBackup<'a> {
     pub backup: &'a EtcdBackup,
     pub cluster: Option<&'a EtcdCluster>,
     /// The current etcd cluster ID, once the cluster has bootstrapped.
@@ -50,7 +50,7 @@ pub struct ObservedBackup<'a> {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct BackupAttempt {
+pub(crate) struct BackupAttempt {
     /// The attempt number, starting at 1.
     pub number: u32,
     /// Name of the member to take the snapshot from.
@@ -62,7 +62,7 @@ pub struct BackupAttempt {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct BackupReconcilePlan {
+pub(crate) struct BackupReconcilePlan {
     pub status: EtcdBackupStatus,
     /// The backup attempt to start, if any. Its pod must be created before `status` is written.
     pub start: Option<BackupAttempt>,
@@ -87,7 +87,7 @@ impl BackupReconcilePlan {
 }
 
 #[must_use]
-pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupReconcilePlan {
+pub(crate) fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupReconcilePlan {
     let last = seen.backup.status.clone();
     if let Some(status) = last.filter(|status| status.phase.is_final()) {
         return BackupReconcilePlan::finish(seen, status);
@@ -172,7 +172,7 @@ fn backup_status_with_default_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBacku
 /// It fails after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup, or if the creation of its pod was rejected. An
 /// on-demand backup that is only queued behind other backups waits indefinitely.
 #[must_use]
-pub fn step_for_blocked_backup(
+pub(crate) fn step_for_blocked_backup(
     seen: &ObservedBackup<'_>,
     why: String,
     is_pod_rejected: bool,

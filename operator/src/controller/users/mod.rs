@@ -5,7 +5,7 @@
 //! client certificates, and disabled before any member stops requiring them.
 
 mod auth_switch;
-pub mod diff;
+pub(crate) mod diff;
 
 use std::{
     collections::BTreeMap,

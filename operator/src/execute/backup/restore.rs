@@ -32,7 +32,7 @@ use crate::{
 
 impl Executor<'_> {
     /// Executes one step of restoring a backup, or of adopting the PVCs of an earlier cluster with the same name.
-    pub async fn execute_restore_step(
+    pub(crate) async fn execute_restore_step(
         &self,
         step: &RestoreStep,
         observed: &Observed,

@@ -68,21 +68,6 @@ pub(crate) fn with_task_results(
 }
 
 impl Executor<'_> {
-    /// Runs the tasks in order and records their results in `observed` for the status update.
-    ///
-    /// # Errors
-    /// If the EtcdCluster cannot be read from the API server.
-    pub async fn run_backup_tasks(
-        &self,
-        tasks: &[Task],
-        observed: &mut Observed,
-    ) -> Result<(), WriteFailed> {
-        for result in self.execute_auxiliary_tasks(tasks, observed).await? {
-            result.record_in_observed_state(observed);
-        }
-        Ok(())
-    }
-
     pub(crate) async fn execute_auxiliary_tasks(
         &self,
         tasks: &[Task],
@@ -263,7 +248,10 @@ mod tests {
         };
         let backups = Some(ObservedBackupState::default());
         let mut observed = Observed { backups, ..Observed::default() };
-        executor.run_backup_tasks(tasks, &mut observed).await.expect("it was asked before");
+        let results = executor.execute_auxiliary_tasks(tasks, &observed).await;
+        for result in results.expect("it was asked before") {
+            result.record_in_observed_state(&mut observed);
+        }
         let failing = observed.backups.and_then(|it| it.latest?.failing);
         (methods.lock().expect("one thread").clone(), failing.map(|(_, why)| why))
     }

@@ -16,11 +16,11 @@ use crate::{
 };
 
 /// Annotation that marks the backup taken before a minor version change of etcd.
-pub const PRE_UPGRADE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
+pub(crate) const PRE_UPGRADE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 
 /// Annotation that marks the backup taken before the operator removes external members. Those are the original members
 /// of an existing etcd cluster that is being migrated with `spec.bootstrap.join`.
-pub const PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-removal";
+pub(crate) const PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-removal";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreUpgradeBackup {
@@ -70,7 +70,7 @@ pub struct LatestBackup {
 
 impl LatestBackup {
     /// Records the current state of an EtcdBackup. The order of calls does not matter.
-    pub fn record_backup(&mut self, backup: &EtcdBackup) {
+    pub(crate) fn record_backup(&mut self, backup: &EtcdBackup) {
         let Some(status) = &backup.status else { return };
         let Some(created) = backup.creation_timestamp().map(|it| it.0) else { return };
         let name = backup.name_any();

@@ -50,11 +50,11 @@ struct BackupStateByCluster {
 }
 
 impl LatestBackupTracker {
-    pub fn record_backup(&self, backup: &EtcdBackup) {
+    pub(crate) fn record_backup(&self, backup: &EtcdBackup) {
         self.lock().record_backup(backup);
     }
 
-    pub fn apply_event(&self, event: &Event<EtcdBackup>) {
+    pub(crate) fn apply_event(&self, event: &Event<EtcdBackup>) {
         let mut known = self.lock();
         match event {
             Event::Apply(backup) => known.record_backup(backup),
@@ -160,7 +160,7 @@ impl LatestBackupTracker {
 
     /// Returns the cluster's latest backup. Backups of an earlier cluster with the same name do not count.
     #[must_use]
-    pub fn latest_for_cluster(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
+    pub(crate) fn latest_for_cluster(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let mut latest = self.lock().clusters.get(&key)?.clone();
         let own = identity.namespace_name_and_uid();

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
-pub const PRE_RESTORE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-restore";
+pub(crate) const PRE_RESTORE_BACKUP_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);

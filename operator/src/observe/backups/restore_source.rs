@@ -94,7 +94,7 @@ fn nearest_full_backup<'a>(
     before.max_by_key(completed).or_else(|| own.min_by_key(completed))
 }
 
-pub struct RestoreRequestResolver<'a> {
+pub(crate) struct RestoreRequestResolver<'a> {
     pub kube: &'a Client,
     pub stores: &'a ObjectCaches,
     pub cluster: &'a EtcdCluster,
@@ -104,15 +104,6 @@ pub struct RestoreRequestResolver<'a> {
 }
 
 impl RestoreRequestResolver<'_> {
-    /// Returns the requested restore, if any.
-    pub async fn observe_restore(
-        &self,
-        observed: &Observed,
-        now: Timestamp,
-    ) -> Option<RestoreView> {
-        self.observe_requested_restore(observed, now).await.0
-    }
-
     /// Returns the progress of the requested restore, and the parsed `restore` annotation if there is one.
     ///
     /// If the status shows that the operator has already rejected the request, returns `None` as the progress and makes

@@ -90,13 +90,13 @@ impl Waiting {
 
     /// Whether the spec cannot be applied, so that the cluster stays unchanged until the user acts.
     #[must_use]
-    pub fn is_spec_rejected(&self) -> bool {
+    pub(crate) fn is_spec_rejected(&self) -> bool {
         self.reason_and_category().1 == WaitCategory::Refused
     }
 
     /// Whether the remaining work only waits for a maintenance window.
     #[must_use]
-    pub fn awaits_maintenance_window(&self) -> bool {
+    pub(crate) fn awaits_maintenance_window(&self) -> bool {
         self.reason_and_category().1 == WaitCategory::Scheduled
     }
 

@@ -32,7 +32,7 @@ const SAFE_TO_EVICT_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to
 /// The CPU and memory requests of the log archiver container. Its resource limits are copied from the etcd members.
 const ARCHIVER_RESOURCE_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-pub struct ArchiverPodInputs<'a> {
+pub(crate) struct ArchiverPodInputs<'a> {
     /// The operator's image, which contains the log archiver.
     pub image: &'a str,
     /// Extra environment variables for the log archiver's container, not including the backup store's credentials.
@@ -46,7 +46,7 @@ pub struct ArchiverPodInputs<'a> {
 }
 
 #[must_use]
-pub fn archiver_pod_name(identity: &ClusterIdentity) -> String {
+pub(crate) fn archiver_pod_name(identity: &ClusterIdentity) -> String {
     format!("{}-follow", identity.name)
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn name_prefix_for_archiver_backups(cluster: &str) -> String {
 
 /// Renders the log archiver pod. Returns `None` if continuous backup is disabled.
 #[must_use]
-pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option<Value> {
+pub(crate) fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option<Value> {
     let (identity, store) = (&desired.identity, &inputs.options.store);
     let arguments = archiver_arguments(identity, inputs, inputs.options.continuous.as_ref()?);
     let limits = desired.resources.limits.clone().unwrap_or_default();

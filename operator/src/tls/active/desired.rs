@@ -33,7 +33,7 @@ pub struct DesiredCertificates<'a> {
 /// Whether members accept client certificates from the external CA that signed their server certificate. Accepting them
 /// is a risk if that CA also issues certificates to parties that should have no access to etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExternalCaClientCertPolicy {
+pub(crate) enum ExternalCaClientCertPolicy {
     /// Members also accept client certificates from the external CA.
     Accepted,
     /// Members accept client certificates only from the cluster's own CAs.

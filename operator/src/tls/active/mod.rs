@@ -8,7 +8,8 @@ mod user_certificates;
 use jiff::{SignedDuration, Timestamp};
 use sha1::{Digest, Sha1};
 
-pub use desired::{DesiredCertificates, ExternalCaClientCertPolicy};
+pub use desired::DesiredCertificates;
+pub(crate) use desired::ExternalCaClientCertPolicy;
 
 use super::{
     CertKeyPair, ClusterCas, ExternalCertificate, TlsClient, TlsError,
@@ -49,7 +50,7 @@ pub struct ActiveCertificates {
 impl ActiveCertificates {
     /// Whether every certificate parses and matches its key, and at least one client CA is trusted.
     #[must_use]
-    pub fn is_well_formed(&self) -> bool {
+    pub(crate) fn is_well_formed(&self) -> bool {
         let Self { server, operator, user, gateway, peer, peer_client, .. } = self;
         let pairs = [server, operator, user, peer, peer_client].into_iter();
         pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
@@ -74,7 +75,7 @@ impl ActiveCertificates {
 
     /// Whether switching from `self` to `next` would remove a CA that clients or peers trust.
     #[must_use]
-    pub fn has_trusted_ca_missing_from(&self, next: &Self) -> bool {
+    pub(crate) fn has_trusted_ca_missing_from(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));
         fewer(&self.authorities, &next.authorities)
             || fewer(&self.peers_accepted, &next.peers_accepted)
@@ -83,7 +84,7 @@ impl ActiveCertificates {
     /// Returns the server certificate if an external CA signed it. Returns `None` if one of the cluster's own CAs
     /// signed it, in which case the operator can reissue it at any time.
     #[must_use]
-    pub fn externally_signed_server_cert(
+    pub(crate) fn externally_signed_server_cert(
         &self,
         signers: &ClusterCas,
     ) -> Option<ExternalCertificate> {
@@ -108,7 +109,7 @@ impl ActiveCertificates {
     }
 
     #[must_use]
-    pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaClientCertPolicy {
+    pub(crate) fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaClientCertPolicy {
         let are_all_ours = self.accepted.iter().all(|it| signers.clients.is_own_ca(it));
         if are_all_ours {
             ExternalCaClientCertPolicy::Refused
@@ -119,7 +120,7 @@ impl ActiveCertificates {
 
     /// Returns a short hash of the CAs that members trust, used to name the CA bundle ConfigMap.
     #[must_use]
-    pub fn ca_bundle_hash(&self) -> String {
+    pub(crate) fn ca_bundle_hash(&self) -> String {
         let hash = Sha1::digest(self.accepted.concat() + &self.peers_accepted.concat());
         hex::encode(&hash[..5])
     }

@@ -31,7 +31,7 @@ impl ActiveCertificates {
     }
 
     /// Like [`Self::issue_for_new_cluster`], with a choice of whether members accept client certificates from an external CA.
-    pub fn issue_initial_with_external_ca_policy(
+    pub(crate) fn issue_initial_with_external_ca_policy(
         desired: &DesiredCertificates<'_>,
         policy: ExternalCaClientCertPolicy,
     ) -> Result<Self, TlsError> {
@@ -57,7 +57,7 @@ impl ActiveCertificates {
 
     /// Returns the certificates after the next rotation step, like [`Self::next_rotation_step`]. `policy` decides
     /// whether members accept client certificates from the external CA that signed their server certificate.
-    pub fn next_rotation_step_with_ca_policy(
+    pub(crate) fn next_rotation_step_with_ca_policy(
         &self,
         desired: &DesiredCertificates<'_>,
         policy: ExternalCaClientCertPolicy,

@@ -13,7 +13,7 @@ impl ActiveCertificates {
     /// A new certificate is signed by the CA that signed the shared client certificate (`self.user`). If a CA rotation
     /// has already removed that CA from `signers`, nothing can be issued, so this returns `existing`. That is safe
     /// because members trust the removed CA until the shared certificate is reissued.
-    pub fn issue_or_renew_user_certificate(
+    pub(crate) fn issue_or_renew_user_certificate(
         &self,
         name: &str,
         existing: Option<CertKeyPair>,
@@ -25,7 +25,7 @@ impl ActiveCertificates {
 
     /// Returns a client certificate without a common name, for clients that log in with a password. Reuses `existing`
     /// unless it needs renewal.
-    pub fn client_cert_without_common_name(
+    pub(crate) fn client_cert_without_common_name(
         &self,
         existing: Option<CertKeyPair>,
         signers: &ClusterCas,

@@ -22,7 +22,7 @@ const MAX_BUNDLE_CERTIFICATES: usize = 16;
 const MAX_CERTIFICATE_BUNDLE_BYTES: usize = 64 << 10;
 
 #[derive(Clone, PartialEq, Eq)]
-pub struct PasswordLogin {
+pub(crate) struct PasswordLogin {
     pub username: String,
     pub password: String,
 }

@@ -26,7 +26,7 @@ pub struct OperatorAdapterOptions {
 impl OperatorAdapterOptions {
     /// Returns these options as command-line arguments.
     #[must_use]
-    pub fn to_args(&self) -> Vec<String> {
+    pub(crate) fn to_args(&self) -> Vec<String> {
         let adapter =
             self.adapter.iter().map(|it| ["--adapter".to_owned(), it.display().to_string()]);
         let beside = self.beside.iter().map(|it| ["--beside".to_owned(), it.clone()]);

@@ -47,7 +47,7 @@ use crate::{
 
 /// An error that ends a command without a verdict.
 #[derive(Debug, thiserror::Error)]
-pub enum CommandError {
+pub(crate) enum CommandError {
     /// The input is invalid. Holds the complete message to print.
     #[error("{0}")]
     BadInput(String),

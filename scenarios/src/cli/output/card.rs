@@ -10,7 +10,7 @@ use crate::report::card::{
 };
 
 #[must_use]
-pub fn summarize_run(run: &ScoredRun) -> String {
+pub(crate) fn summarize_run(run: &ScoredRun) -> String {
     let mut parts = Vec::new();
     if run.not_judged.is_some() {
         parts.push("inconclusive".to_owned());
@@ -38,7 +38,7 @@ fn problems_with_category_labels(run: &ScoredRun) -> Vec<(&str, &String)> {
 /// Renders each operator's test results as text. The summaries come last, so that they stay on screen after a long list
 /// of failures.
 #[must_use]
-pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
+pub(crate) fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
     let mut text = String::new();
     for card in cards {
@@ -65,7 +65,7 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
 }
 
 #[must_use]
-pub fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
+pub(crate) fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
     let row = |heading: &str, cell: &dyn Fn(&ScoreCard) -> String| {
         let cells = cards
             .iter()

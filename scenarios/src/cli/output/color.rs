@@ -3,13 +3,13 @@
 use anstream::{AutoStream, ColorChoice};
 
 #[derive(Clone, Copy, Debug)]
-pub struct Colorizer {
+pub(crate) struct Colorizer {
     on: bool,
 }
 
 impl Colorizer {
     /// Sets the colour choice for the whole process, which overrides the environment.
-    pub fn set_color_choice(choice: clap::ColorChoice) {
+    pub(crate) fn set_color_choice(choice: clap::ColorChoice) {
         let is_set = |name| std::env::var_os(name).is_some_and(|it| !it.is_empty() && it != "0");
         let choice = match choice {
             clap::ColorChoice::Always => ColorChoice::Always,
@@ -22,33 +22,28 @@ impl Colorizer {
     }
 
     #[must_use]
-    pub fn for_stdout() -> Self {
+    pub(crate) fn for_stdout() -> Self {
         Self { on: AutoStream::choice(&std::io::stdout()) != ColorChoice::Never }
     }
 
     #[must_use]
-    pub fn off() -> Self {
-        Self { on: false }
-    }
-
-    #[must_use]
-    pub fn bold(self, text: &str) -> String {
+    pub(crate) fn bold(self, text: &str) -> String {
         self.apply_style("1", text)
     }
 
     /// Dims text of low importance.
     #[must_use]
-    pub fn dim(self, text: &str) -> String {
+    pub(crate) fn dim(self, text: &str) -> String {
         self.apply_style("2", text)
     }
 
     #[must_use]
-    pub fn green(self, text: &str) -> String {
+    pub(crate) fn green(self, text: &str) -> String {
         self.apply_style("1;32", text)
     }
 
     #[must_use]
-    pub fn red(self, text: &str) -> String {
+    pub(crate) fn red(self, text: &str) -> String {
         self.apply_style("1;31", text)
     }
 

@@ -11,7 +11,7 @@ use crate::{
     scenario::Scenario,
 };
 
-pub struct ConsoleReporter {
+pub(crate) struct ConsoleReporter {
     paint: Colorizer,
     progress: ProgressSpinner,
     /// Print one line per passing run, for use with many seeds.
@@ -23,7 +23,7 @@ pub struct ConsoleReporter {
 impl ConsoleReporter {
     /// Creates a reporter. With `brief`, it prints one line per passing run.
     #[must_use]
-    pub fn new(brief: bool) -> Self {
+    pub(crate) fn new(brief: bool) -> Self {
         let (paint, progress) = (Colorizer::for_stdout(), ProgressSpinner::on_stderr());
         Self { paint, progress, brief, quiet: false }
     }
@@ -31,7 +31,7 @@ impl ConsoleReporter {
     /// Creates a reporter that prints only failures, the final verdict, and warnings (such as a fault that was never
     /// injected).
     #[must_use]
-    pub fn quiet() -> Self {
+    pub(crate) fn quiet() -> Self {
         Self { quiet: true, ..Self::new(true) }
     }
 

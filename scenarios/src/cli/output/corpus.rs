@@ -11,7 +11,7 @@ use crate::{
 
 /// Renders a Markdown page with one table row per run. `code_version` names the tested code, such as a commit and date.
 #[must_use]
-pub fn render_markdown(runs: &[(&Report, &Scenario)], code_version: &str) -> String {
+pub(crate) fn render_markdown(runs: &[(&Report, &Scenario)], code_version: &str) -> String {
     let passed = runs.iter().filter(|(run, _)| run.verdict == Verdict::Pass);
     let world: Duration = runs.iter().map(|(run, _)| run.took).sum();
     let wall: Duration = runs.iter().map(|(run, _)| run.wall).sum();

@@ -13,7 +13,7 @@ use crate::{
 
 /// Renders an HTML page that lists `runs`, failures first. Each run is paired with the URL of its HTML report, if any.
 #[must_use]
-pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
+pub(crate) fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
     let has_failed = |(report, _): &&(&Report, Option<&str>)| report.verdict != Verdict::Pass;
     let failed = runs.iter().filter(has_failed).count();
     let mut html = render_header(&format!("{failed} of {} runs failed", runs.len()), failed == 0);

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The reporter for `--json`. It shows only a spinner on stderr, which keeps stdout free for the JSON report.
-pub struct ProgressReporter {
+pub(crate) struct ProgressReporter {
     progress: ProgressSpinner,
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn overall_verdict(runs: &[Report]) -> Verdict {
 /// # Errors
 ///
 /// Fails if a report cannot be serialized.
-pub fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
+pub(crate) fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
     let verdict = overall_verdict(runs);
     serde_json::to_string_pretty(&JsonReport { verdict, exit_code: verdict.exit_code(), runs })
 }

@@ -6,7 +6,7 @@ use super::markup::escape_markup;
 use crate::report::{Report, RunParameters, Verdict};
 
 #[must_use]
-pub fn render_xml(runs: &[Report]) -> String {
+pub(crate) fn render_xml(runs: &[Report]) -> String {
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
     for run in runs {
         write_test_suite(&mut xml, run);

@@ -4,18 +4,18 @@
 
 pub(crate) mod assessment;
 pub(crate) mod campaign;
-pub mod card;
-pub mod color;
-pub mod console;
-pub mod corpus;
+pub(crate) mod card;
+pub(crate) mod color;
+pub(crate) mod console;
+pub(crate) mod corpus;
 pub(crate) mod index;
-pub mod json;
-pub mod junit;
+pub(crate) mod json;
+pub(crate) mod junit;
 pub(crate) mod markup;
-pub mod page;
+pub(crate) mod page;
 pub mod progress;
 pub(crate) mod summary;
-pub mod table;
+pub(crate) mod table;
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use crate::{
 };
 use operator::k8s::time::format_rough_duration;
 
-pub trait RunReporter: Send {
+pub(crate) trait RunReporter: Send {
     fn begin(&mut self, parameters: &RunParameters, scenario: &Scenario);
 
     fn event(&mut self, event: &RunEvent);

@@ -23,7 +23,7 @@ impl ProgressSpinner {
 
     /// Whether stderr is a terminal, so that the spinner is visible.
     #[must_use]
-    pub fn is_visible(&self) -> bool {
+    pub(crate) fn is_visible(&self) -> bool {
         self.terminal
     }
 
@@ -41,7 +41,7 @@ impl ProgressSpinner {
         self.shown = true;
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         if std::mem::take(&mut self.shown) {
             let mut stderr = std::io::stderr();
             let _ = write!(stderr, "\r\x1b[K").and_then(|()| stderr.flush());

@@ -9,7 +9,7 @@ use crate::{
 };
 
 #[must_use]
-pub fn render_markdown(
+pub(crate) fn render_markdown(
     reports: &[Report],
     fuzz_failures: &[FuzzFailure],
     fuzz_run_count: u64,

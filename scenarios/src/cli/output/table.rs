@@ -40,7 +40,7 @@ fn format_call_counts(calls: Option<&BTreeMap<String, u64>>) -> String {
 
 /// Returns the lines of the aligned table: a heading, one row per step, and the totals.
 #[must_use]
-pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
+pub(crate) fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     let time = if world == "sim" { "simulated" } else { "time" };
     let heading = ["step", time, "wall", "API calls (writes)", "etcd calls (changes)"];
     let mut rows = vec![heading.map(str::to_owned)];

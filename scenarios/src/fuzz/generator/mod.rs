@@ -45,11 +45,11 @@ const MAX_VOLUME_GIB: u32 = 5;
 
 /// The etcd versions that generated scenarios upgrade to, in order. etcd supports an upgrade to 3.6 only from a recent
 /// 3.5 patch release, so such a release comes first.
-pub const UPGRADE_TARGET_VERSIONS: [EtcdVersion; 2] =
+pub(crate) const UPGRADE_TARGET_VERSIONS: [EtcdVersion; 2] =
     [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
 
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
-pub struct ScenarioGenerator {
+pub(crate) struct ScenarioGenerator {
     /// Whether the current step adds or removes members. Some faults can trigger only during such a change.
     resizes: ResizeDirection,
     random: SmallRng,
@@ -86,7 +86,7 @@ pub struct ScenarioGenerator {
 impl ScenarioGenerator {
     /// Creates a generator whose first step will create `cluster`. `swarm` supplies the random faults.
     #[must_use]
-    pub fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
+    pub(crate) fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
         let mut state = ScenarioState::new(cluster, false, &[]);
         // Every generated step assumes that the cluster exists or is being created.
         let _ = state.apply_instruction(&CREATE.to_instruction());
@@ -111,24 +111,24 @@ impl ScenarioGenerator {
     }
 
     #[must_use]
-    pub fn without_volume_expansion(self) -> Self {
+    pub(crate) fn without_volume_expansion(self) -> Self {
         Self { volumes_grow: false, ..self }
     }
 
     /// Restricts upgrades to these versions, which must be sorted oldest first.
     #[must_use]
-    pub fn with_upgrades_to(self, upgrades: Vec<EtcdVersion>) -> Self {
+    pub(crate) fn with_upgrades_to(self, upgrades: Vec<EtcdVersion>) -> Self {
         Self { upgrades, ..self }
     }
 
     /// Picks a new random subset of `kinds`. Steps generated from now on inject only faults from that subset.
-    pub fn pick_new_subset_of_fault_kinds(&mut self, kinds: &[Fault]) {
+    pub(crate) fn pick_new_subset_of_fault_kinds(&mut self, kinds: &[Fault]) {
         self.swarm = FaultGenerator::new(Seed(self.random.random()), kinds);
     }
 
     /// Returns the desired number of members after the steps generated so far.
     #[must_use]
-    pub fn desired_size(&self) -> u32 {
+    pub(crate) fn desired_size(&self) -> u32 {
         self.state.size.unwrap_or_default()
     }
 
@@ -152,7 +152,7 @@ impl ScenarioGenerator {
     }
 
     /// Generates a step that scales or edits the cluster under faults, heals them, and expects convergence.
-    pub fn random_change_step(&mut self, step_number: u32) -> Step {
+    pub(crate) fn random_change_step(&mut self, step_number: u32) -> Step {
         const FAULTS_ONLY: i32 = 9;
         let before = self.desired_size();
         let mut edits = Vec::new();

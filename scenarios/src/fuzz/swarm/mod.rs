@@ -23,7 +23,7 @@ use self::unscripted::UnscriptedFaultPicker;
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
 
 /// Draws random faults from a seed-specific subset of the fault kinds (swarm testing).
-pub struct FaultGenerator {
+pub(crate) struct FaultGenerator {
     random: SmallRng,
     /// All fault kinds that this fuzzing campaign may inject.
     allowed: Vec<Fault>,
@@ -35,7 +35,7 @@ pub struct FaultGenerator {
 impl FaultGenerator {
     /// Creates a generator that draws from a random subset of `allowed_kinds`.
     #[must_use]
-    pub fn new(seed: Seed, allowed_kinds: &[Fault]) -> Self {
+    pub(crate) fn new(seed: Seed, allowed_kinds: &[Fault]) -> Self {
         let mut random = seed.stream("swarm");
         let allowed = allowed_kinds.to_vec();
         let drawable: Vec<Fault> =
@@ -59,7 +59,7 @@ impl FaultGenerator {
 
     /// Returns the fault kind with this name, or `None` if the campaign excludes it.
     #[must_use]
-    pub fn find_allowed_fault_kind(&self, name: &str) -> Option<Fault> {
+    pub(crate) fn find_allowed_fault_kind(&self, name: &str) -> Option<Fault> {
         self.allowed.iter().copied().find(|it| it.kind_name() == name)
     }
 
@@ -71,7 +71,10 @@ impl FaultGenerator {
 
     /// Picks a random fault and its trigger. The trigger is either a delay of at most `max_delay`, or the cluster
     /// reaching a randomly chosen state. Returns `None` if no fault kind is enabled.
-    pub fn pick_random_scheduled_fault(&mut self, max_delay: Duration) -> Option<ScheduledFault> {
+    pub(crate) fn pick_random_scheduled_fault(
+        &mut self,
+        max_delay: Duration,
+    ) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.pick_random_fault_target();
         let lasts =

@@ -26,7 +26,7 @@ const MAX_TOTAL_WAIT_IN_SCORED_SCENARIO: Duration = Duration::from_secs(240);
 /// Whether score cards include `scenario` by default. Scenarios are excluded if they test behaviour specific to this
 /// project's operator, such as its status messages or its handling of deleted PVCs.
 #[must_use]
-pub fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
+pub(crate) fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
     let waits = scenario.instructions().map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span))
         | Instruction::Expect(Expectation::Stays { lasting: span, .. }) => span.duration(),
@@ -51,7 +51,7 @@ pub fn is_on_score_card_by_default(scenario: &Scenario) -> bool {
 
 /// Returns `scenario` with the relaxed timeouts and expectations of a score card.
 #[must_use]
-pub fn relax_timeouts_and_expectations(mut scenario: Scenario) -> Scenario {
+pub(crate) fn relax_timeouts_and_expectations(mut scenario: Scenario) -> Scenario {
     let destroys = |it: &Instruction| matches!(it, Instruction::Do(Action::InjectFault(it)) if it.fault.definition().destroys_data);
     let needs_repair = scenario.instructions().any(destroys);
     let more = if needs_repair { EXTRA_TIME_FOR_DATA_REPAIR } else { EXTRA_TIMEOUT_FOR_SCORING };

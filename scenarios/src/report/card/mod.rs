@@ -5,6 +5,6 @@
 //! Invariant: an operator is never scored as failing to converge because of a feature that it does not support or that
 //! the simulator does not model.
 
-pub mod fair;
-pub mod offered;
+pub(crate) mod fair;
+pub(crate) mod offered;
 pub mod score;

@@ -51,7 +51,7 @@ const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ChangeableClusterSetting>); 2
 ];
 
 #[derive(Debug)]
-pub struct ScenarioReducedToSupportedLines {
+pub(crate) struct ScenarioReducedToSupportedLines {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
@@ -65,7 +65,7 @@ pub struct ScenarioReducedToSupportedLines {
 /// The error when a scenario needs a line that the operator under test does not support. Holds that line.
 #[derive(Debug, thiserror::Error)]
 #[error("not offered: `{0}`")]
-pub struct UnsupportedScenarioLine(pub String);
+pub(crate) struct UnsupportedScenarioLine(pub String);
 
 /// Completes the sentence "this operator does not support ..." for a scenario line or a feature name.
 pub(crate) fn describe_unsupported_line(line: &str) -> String {
@@ -80,7 +80,7 @@ pub(crate) fn describe_unsupported_line(line: &str) -> String {
 
 /// Returns the first line of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
-pub fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {
+pub(crate) fn first_line_needing_our_operator(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
     let heading = [
         (cluster.spec.is_some(), "the spec has"),
@@ -101,7 +101,7 @@ fn change_if_portable(action: &UserAction) -> Option<Option<ChangeableClusterSet
 ///
 /// # Errors
 /// Fails if an unsupported line cannot be removed, because the rest of the scenario depends on it.
-pub fn remove_unsupported_scenario_lines(
+pub(crate) fn remove_unsupported_scenario_lines(
     adapter: &Adapter,
     scenario: &Scenario,
 ) -> Result<ScenarioReducedToSupportedLines, UnsupportedScenarioLine> {
@@ -229,7 +229,7 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
 
 /// Finds a likely typo in the adapter's list of unsupported lines: an entry that matches no valid scenario line.
 #[must_use]
-pub fn find_typo_in_unsupported_lines(adapter: &Adapter) -> Option<&str> {
+pub(crate) fn find_typo_in_unsupported_lines(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
         let actions = actions::action_definitions().map(|row| row.syntax);
         let faults = faults::all_fault_definitions().map(|row| row.syntax);

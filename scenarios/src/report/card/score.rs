@@ -13,7 +13,7 @@ use crate::report::AdapterNotes;
 pub use crate::report::ScoreCardFailureCategory;
 
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct ScoredRun {
+pub(crate) struct ScoredRun {
     pub story: String,
     pub seed: u64,
     /// The first failure in each check category.
@@ -33,7 +33,7 @@ pub struct ScoredRun {
 impl ScoredRun {
     /// Fills in the results from a report in the format of `run --json`.
     #[must_use]
-    pub fn with_report(mut self, report: &Value) -> Self {
+    pub(crate) fn with_report(mut self, report: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let items = |key: &str| report[key].as_array().into_iter().flatten();
         for violation in items("violations") {
@@ -60,7 +60,7 @@ impl ScoredRun {
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct ScoreCard {
+pub(crate) struct ScoreCard {
     pub operator: String,
     pub runs: Vec<ScoredRun>,
     /// The scenarios that were skipped, each with the line in it that the operator does not support.
@@ -68,13 +68,13 @@ pub struct ScoreCard {
 }
 
 impl ScoreCard {
-    pub fn conclusive_runs(&self) -> impl Iterator<Item = &ScoredRun> {
+    pub(crate) fn conclusive_runs(&self) -> impl Iterator<Item = &ScoredRun> {
         self.runs.iter().filter(|run| run.not_judged.is_none())
     }
 
     /// Returns the summary rows of the score card as pairs of heading and text.
     #[must_use]
-    pub fn summary_rows(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn summary_rows(&self) -> Vec<(&'static str, String)> {
         let runs =
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {

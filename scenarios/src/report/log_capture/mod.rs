@@ -19,7 +19,8 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-pub use self::plans::{LoggedPlannerDecision, LoggedReconcilePlans, take_logged_plans};
+pub(crate) use self::plans::take_logged_plans;
+pub use self::plans::{LoggedPlannerDecision, LoggedReconcilePlans};
 
 /// The name under which a violation is reported when the operator logs an error.
 pub(crate) const NO_ERROR_LOGGED_INVARIANT: &str = "the operator reports no bug of its own";
@@ -32,11 +33,11 @@ const MAX_CAPTURED_ERRORS: usize = 20;
 
 /// A `tracing` layer that captures the errors and reconcile decisions that the operator logs.
 #[derive(Debug)]
-pub struct OperatorLogCaptureLayer;
+pub(crate) struct OperatorLogCaptureLayer;
 
 /// Returns the operator's error messages that were captured on this thread.
 #[must_use]
-pub fn captured_errors() -> Vec<String> {
+pub(crate) fn captured_errors() -> Vec<String> {
     CAPTURED_ERRORS.with_borrow(Clone::clone)
 }
 

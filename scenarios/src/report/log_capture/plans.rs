@@ -66,7 +66,10 @@ impl LoggedReconcilePlans {
     /// Returns the operator's reconcile decisions that may have caused the API call `call`, oldest first. Searches the
     /// decisions logged since the cluster was last polled. If none matches, tries the last decision before those.
     #[must_use]
-    pub fn plans_that_may_have_caused_call(&self, call: &str) -> Vec<&LoggedPlannerDecision> {
+    pub(crate) fn plans_that_may_have_caused_call(
+        &self,
+        call: &str,
+    ) -> Vec<&LoggedPlannerDecision> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
         if !new.is_empty() {
             return new;
@@ -76,7 +79,7 @@ impl LoggedReconcilePlans {
 
     /// Returns the newly logged plans. If there are none, returns the previous plan, which is then still in effect.
     #[must_use]
-    pub fn new_plans_or_previous(&self) -> &[LoggedPlannerDecision] {
+    pub(crate) fn new_plans_or_previous(&self) -> &[LoggedPlannerDecision] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
     }
 }
@@ -91,7 +94,7 @@ impl LoggedPlannerDecision {
 
 /// Takes the plans that the operator has logged on this thread since the last call.
 #[must_use]
-pub fn take_logged_plans() -> LoggedReconcilePlans {
+pub(crate) fn take_logged_plans() -> LoggedReconcilePlans {
     PLAN_BUFFER.with_borrow_mut(|logged| {
         let new: Vec<LoggedPlannerDecision> = logged.pending.drain(..).collect();
         let previous = match new.last() {

@@ -66,7 +66,7 @@ pub struct RunOutcomeWithTrace {
 
 impl RunOutcomeWithTrace {
     #[must_use]
-    pub fn from_crash(reason: String, took: Duration) -> Self {
+    pub(crate) fn from_crash(reason: String, took: Duration) -> Self {
         let outcome = RunOutcome {
             verdict: Verdict::Crash,
             reason: Some(reason),

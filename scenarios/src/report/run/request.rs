@@ -23,7 +23,7 @@ pub enum WorldKind {
 impl WorldKind {
     /// Returns the value of `--world` that selects this world.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Sim => "sim",
             Self::Process => "process",

@@ -50,7 +50,7 @@ impl ClusterSnapshot {
     /// Builds a snapshot from `observed`. `new_calls` counts the operator's API calls since the last snapshot. Also
     /// drains this thread's buffer of logged reconcile decisions into the snapshot.
     #[must_use]
-    pub fn from_observation(
+    pub(crate) fn from_observation(
         observed: &Observation,
         new_calls: Option<&ApiAndEtcdCallCounts>,
     ) -> Self {
@@ -75,7 +75,7 @@ impl ClusterSnapshot {
     }
 
     #[must_use]
-    pub fn equals_ignoring_time_and_plans(&self, other: &Self) -> bool {
+    pub(crate) fn equals_ignoring_time_and_plans(&self, other: &Self) -> bool {
         *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }
     }
 }

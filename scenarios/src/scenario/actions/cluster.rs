@@ -29,7 +29,7 @@ pub static CREATE: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
+pub(crate) static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     syntax: "recreate the cluster from its manifest",
     meaning: "the user recreates the deleted cluster from the same manifest as last time. If that \
         manifest restores a backup, the restore runs again",
@@ -123,7 +123,7 @@ pub static USE_VALID_IMAGE: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
+pub(crate) static REQUIRE_TLS: ActionDefinition = ActionDefinition {
     syntax: "require TLS for clients",
     meaning: "the user sets TLS mode Required, so plaintext clients are rejected",
     perform: |user, cluster, it| {
@@ -132,7 +132,7 @@ pub static REQUIRE_TLS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static PREFER_TLS: ActionDefinition = ActionDefinition {
+pub(crate) static PREFER_TLS: ActionDefinition = ActionDefinition {
     syntax: "serve clients with and without TLS",
     meaning: "the user sets TLS mode Preferred, so both TLS and plaintext clients are served",
     perform: |user, cluster, it| {
@@ -141,7 +141,7 @@ pub static PREFER_TLS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static DISABLE_TLS: ActionDefinition = ActionDefinition {
+pub(crate) static DISABLE_TLS: ActionDefinition = ActionDefinition {
     syntax: "serve clients without TLS",
     meaning: "the user disables TLS",
     perform: |user, cluster, it| {

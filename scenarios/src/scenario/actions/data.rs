@@ -24,7 +24,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &DELETE_FILLER_DATA,
 ];
 
-pub static BACK_UP: ActionDefinition = ActionDefinition {
+pub(crate) static BACK_UP: ActionDefinition = ActionDefinition {
     syntax: "back up the cluster",
     meaning: "the user requests a backup to a PVC. A test key is written first, so that later \
               checks can recognize the backup's data",
@@ -38,7 +38,7 @@ pub static BACK_UP: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
+pub(crate) static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     syntax: "schedule backups and drills every <duration>",
     meaning: "the user schedules backups and drills (restore tests of the latest backup) at this \
          interval",
@@ -56,7 +56,7 @@ pub static SCHEDULE_BACKUPS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static CREATE_CLUSTER_FROM_BACKUP: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_CLUSTER_FROM_BACKUP: ActionDefinition = ActionDefinition {
     syntax: "create the cluster from its backup",
     meaning: "the user recreates the cluster from its last backup, with the spec in the scenario header",
     check_and_update_state: |state, _| {
@@ -73,7 +73,7 @@ pub static CREATE_CLUSTER_FROM_BACKUP: ActionDefinition = ActionDefinition {
 
 const CLUSTER_STOPPED_ERROR: &str = "the cluster has size 0 at this point: scale it up first";
 
-pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
+pub(crate) static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     syntax: "restore the cluster in place",
     meaning: "the user restores the last backup into the existing cluster. Clients stop until \
         the restore completes",
@@ -88,7 +88,7 @@ pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
+pub(crate) static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     syntax: "enable continuous backup every <duration>",
     meaning: "the user enables continuous backup, which copies each write to the backup store \
         within the given duration (1s to 5m)",
@@ -106,7 +106,7 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
+pub(crate) static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     syntax: "record a restore target",
     meaning: "the user notes etcd's current revision, in order to restore to it later. A copy of \
          all keys is saved to verify that restore",
@@ -121,7 +121,7 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
+pub(crate) static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     syntax: "restore the cluster to the restore target",
     meaning: "the user restores the cluster to the revision saved by the line `record a restore \
               target`. To prove that the data comes from the backup, the user first deletes all \
@@ -137,7 +137,7 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     syntax: "create the cluster from its continuous backup",
     meaning: "the user recreates the cluster with the spec in the scenario header, and restores \
          every write that continuous backup has stored",
@@ -154,7 +154,7 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
+pub(crate) static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     syntax: "approve the pending request",
     alternative_syntax: Some("approve the recovery"),
     meaning: "the user runs the `kubectl annotate` command that a status condition asks for, \
@@ -190,14 +190,14 @@ static RUN_SAVED_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
+pub(crate) static FILL_DATABASE: ActionDefinition = ActionDefinition {
     syntax: "fill the database with <mebibytes> MiB",
     meaning: "clients write this much data, which a new or lagging member must then copy",
     perform: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
-pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
+pub(crate) static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
     syntax: "delete the filler data",
     meaning: "clients delete the data written by `fill the database`, and compact etcd. The \
         database file keeps its size",

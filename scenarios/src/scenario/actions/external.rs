@@ -26,7 +26,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &DELETE_EXTERNAL_MEMBERS,
 ];
 
-pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     syntax: "a <kind> named <name> exists",
     meaning: "the user creates an object that the operator does not own. KIND is ConfigMap, \
               Service, PodDisruptionBudget, ResourceQuota or LimitRange. The ResourceQuota \
@@ -44,7 +44,7 @@ pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
+pub(crate) static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     syntax: "delete the <kind> named <name>",
     meaning: "the user deletes an object that was created with `a KIND named NAME exists`",
     check_and_update_state: |state, it| {
@@ -61,7 +61,7 @@ pub static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     syntax: "create an EtcdUser",
     meaning: "the user creates an EtcdUser, which gives an application a client certificate for \
          the keys under `tenant/`",
@@ -75,7 +75,7 @@ pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
+pub(crate) static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     syntax: "delete the EtcdUser",
     meaning: "the user deletes the EtcdUser, which revokes the application's access",
     check_and_update_state: |state, _| {
@@ -109,7 +109,7 @@ pub(crate) static INSTALL_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefiniti
     ..ACTION_DEFAULTS
 };
 
-pub static USE_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
+pub(crate) static USE_CERT_MANAGER_ISSUER: ActionDefinition = ActionDefinition {
     syntax: "issue the certificate with cert-manager",
     meaning: "the user creates a CA Issuer and sets `spec.tls.issuerRef`, so cert-manager issues \
               the certificate that the members share. A real Kubernetes cluster must already have \
@@ -127,7 +127,7 @@ static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
     ..CA_CHANGE_ACTION_DEFAULTS
 };
 
-pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
+pub(crate) static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
     syntax: "rotate the issuer's CA",
     meaning: "the Issuer's CA certificate and key are replaced abruptly, and certificates are reissued",
     needs: &[Ability::RunCertManager],
@@ -137,7 +137,7 @@ pub static REPLACE_ISSUER_CA: ActionDefinition = ActionDefinition {
 
 /// Creates a second EtcdCluster. This tests that the operator keeps managing one cluster while another is busy or
 /// broken.
-pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     syntax: "create a second cluster of size <size>",
     meaning: "the user creates a second EtcdCluster, which no fault targets",
     check_and_update_state: |state, it| {
@@ -150,7 +150,7 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
+pub(crate) static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     syntax: "scale the second cluster to <size>",
     meaning: "the user sets the size of the second EtcdCluster",
     check_and_update_state: |state, it| match state.require_second_cluster_size()? {
@@ -180,7 +180,7 @@ pub(super) fn require_external_members(state: &ScenarioState) -> Result<(), Stri
     require_condition(count > 0, "no external members are left at this point: remove this line")
 }
 
-pub static START_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
+pub(crate) static START_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     syntax: "start an external etcd cluster of size <size>",
     meaning: "the user runs an external etcd cluster in a separate StatefulSet, and clients start \
          using it",
@@ -195,7 +195,7 @@ pub static START_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
+pub(crate) static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     syntax: "create the cluster by joining the external cluster",
     meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
     check_and_update_state: |state, _| {
@@ -211,7 +211,7 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition {
+pub(crate) static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition {
     syntax: "remove the external members",
     meaning: "the user approves the removal of the external members (those of the etcd cluster \
               that the EtcdCluster joined). The user first makes sure that their pods will not be \
@@ -231,7 +231,7 @@ pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition 
     ..ACTION_DEFAULTS
 };
 
-pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
+pub(crate) static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     syntax: "add <size> external members",
     meaning: "the user adds etcd members that the operator does not manage, one at a time, and \
          waits until the EtcdCluster status lists them",

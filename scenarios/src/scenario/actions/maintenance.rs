@@ -9,7 +9,7 @@ use crate::scenario::state::require_condition;
 pub(super) static ACTIONS: &[&ActionDefinition] =
     &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
 
-pub static PAUSE: ActionDefinition = ActionDefinition {
+pub(crate) static PAUSE: ActionDefinition = ActionDefinition {
     syntax: "pause the cluster",
     meaning: "the user pauses reconciliation, so the operator leaves the members unchanged",
     check_and_update_state: |state, _| {
@@ -23,7 +23,7 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static RESUME: ActionDefinition = ActionDefinition {
+pub(crate) static RESUME: ActionDefinition = ActionDefinition {
     syntax: "resume the cluster",
     meaning: "the user resumes reconciliation",
     check_and_update_state: |state, _| {
@@ -38,7 +38,7 @@ pub static RESUME: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
+pub(crate) static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
     syntax: "require approval for restarts",
     meaning: "the user sets `spec.maintenance.windows` to an empty list and removes any earlier \
         approval. The operator then waits for approval before it restarts a healthy member",
@@ -51,7 +51,7 @@ pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
+pub(crate) static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
     syntax: "approve restarts",
     meaning: "the user annotates the EtcdCluster to allow restarts of healthy members for the \
               next 24 hours. This matters only if the spec restricts restarts, for example \
@@ -63,7 +63,7 @@ pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static RESTART_ALL: ActionDefinition = ActionDefinition {
+pub(crate) static RESTART_ALL: ActionDefinition = ActionDefinition {
     syntax: "request a rolling restart",
     meaning: "the user annotates all member pods, and the operator restarts them one at a time",
     perform: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),

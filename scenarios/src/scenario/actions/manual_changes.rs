@@ -89,7 +89,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &DELETE_PVCS,
 ];
 
-pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
+pub(crate) static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
     syntax: "delete the CA Secret",
     meaning: "the user deletes the CA Secret to make the operator create a new CA, as after a \
          key compromise",
@@ -97,7 +97,7 @@ pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
     ..super::external::CA_CHANGE_ACTION_DEFAULTS
 };
 
-pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
+pub(crate) static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
     syntax: "force-apply the original manifest",
     meaning: "the user reapplies the original EtcdCluster manifest. If the API server rejects the \
         update, the EtcdCluster is deleted and recreated, as with `kubectl apply --force`",
@@ -111,7 +111,7 @@ pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static FORCE_APPLY_INVALID_MANIFEST: ActionDefinition = ActionDefinition {
+pub(crate) static FORCE_APPLY_INVALID_MANIFEST: ActionDefinition = ActionDefinition {
     syntax: "force-apply an invalid manifest",
     meaning: "the user applies a manifest with an invalid etcd version. If the API server rejects \
         the update, the user deletes the EtcdCluster and tries to recreate it, as `kubectl apply \
@@ -129,7 +129,7 @@ static RESTORE_NAMESPACE: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static RECREATE_BACKUP_OBJECTS: ActionDefinition = ActionDefinition {
+pub(crate) static RECREATE_BACKUP_OBJECTS: ActionDefinition = ActionDefinition {
     syntax: "recreate the EtcdBackups without their status",
     meaning: "the user recreates the EtcdBackups without their status, as happens when a \
         namespace is restored or objects are copied with `kubectl get -o yaml`",
@@ -138,7 +138,7 @@ pub static RECREATE_BACKUP_OBJECTS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
+pub(crate) static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
     syntax: "set a pod quota equal to the cluster size",
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
     check_and_update_state: |state, _| {
@@ -151,7 +151,7 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
+pub(crate) static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
     syntax: "remove the pod quota",
     meaning: "the administrator removes the pod quota",
     check_and_update_state: |state, _| {
@@ -165,7 +165,7 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
     syntax: "expose the pods through a custom Service",
     meaning: "the user creates a Service that selects pods by a custom label, and adds that label \
         to `spec.podTemplate`",
@@ -174,7 +174,7 @@ pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
 };
 
 /// Deletes all member PVCs. They stay in `Terminating` while pods use them.
-pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
+pub(crate) static DELETE_PVCS: ActionDefinition = ActionDefinition {
     syntax: "delete all PVCs",
     meaning: "the user deletes the PVCs of running pods. Each PVC stays Terminating until its pod \
         is deleted",

@@ -15,11 +15,11 @@
 
 pub(crate) mod clients;
 pub mod cluster;
-pub mod data;
-pub mod external;
+pub(crate) mod data;
+pub(crate) mod external;
 pub(crate) mod generic;
-pub mod maintenance;
-pub mod manual_changes;
+pub(crate) mod maintenance;
+pub(crate) mod manual_changes;
 pub(crate) mod neighbours;
 pub(crate) mod secure_join;
 
@@ -104,7 +104,7 @@ pub(super) static GROUPS: [(&str, &[&ActionDefinition]); 9] = [
     ("Actions: any field, annotation or manifest", generic::ACTIONS),
 ];
 
-pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
+pub(crate) fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
     GROUPS.iter().flat_map(|(_, actions)| *actions).copied()
 }
 
@@ -146,25 +146,25 @@ impl ActionDefinition {
 impl UserAction {
     /// Whether this action is of the kind that `definition` defines, whatever its arguments.
     #[must_use]
-    pub fn matches_definition(&self, definition: &ActionDefinition) -> bool {
+    pub(crate) fn matches_definition(&self, definition: &ActionDefinition) -> bool {
         self.row.syntax == definition.syntax
     }
 
     /// Returns the numeric argument, such as 5 in `scale to 5`, or 0 if the action takes none.
     #[must_use]
-    pub fn number_arg(&self) -> u32 {
+    pub(crate) fn number_arg(&self) -> u32 {
         self.find_argument(|it| if let SlotValue::Number(it) = it { Some(*it) } else { None })
             .unwrap_or(0)
     }
 
     #[must_use]
-    pub fn duration_arg(&self) -> Span {
+    pub(crate) fn duration_arg(&self) -> Span {
         self.find_argument(|it| if let SlotValue::Span(it) = it { Some(*it) } else { None })
             .unwrap_or(Span::SECOND)
     }
 
     #[must_use]
-    pub fn version_arg(&self) -> Option<EtcdVersion> {
+    pub(crate) fn version_arg(&self) -> Option<EtcdVersion> {
         self.find_argument(|it| if let SlotValue::Version(it) = it { Some(*it) } else { None })
     }
 
@@ -191,7 +191,7 @@ impl UserAction {
     }
 
     #[must_use]
-    pub fn argument_as_user_object(&self) -> Option<UserOwnedObject> {
+    pub(crate) fn argument_as_user_object(&self) -> Option<UserOwnedObject> {
         match &self.values[..] {
             [SlotValue::Kind(kind), SlotValue::Text(name)] => {
                 Some(UserOwnedObject { kind: *kind, name: name.clone() })

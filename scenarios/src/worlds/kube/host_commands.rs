@@ -26,7 +26,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// A fault command that the user defines in the `--commands` file. It gets its target in variables such as `$NODE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum HostFaultCommand {
+pub(crate) enum HostFaultCommand {
     /// `kill -9` on the process in container `$CONTAINER_ID` of pod `$POD` on `$NODE`.
     Kill,
     /// Suspends the container's process with `SIGSTOP`.
@@ -60,7 +60,7 @@ pub enum HostFaultCommand {
 impl HostFaultCommand {
     /// Returns the command's key in the `--commands` file.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
             Self::Pause => "pause",
@@ -93,7 +93,7 @@ impl ConfiguredHostShellCommands {
     /// # Errors
     ///
     /// Returns a message for the user if the file cannot be read or parsed.
-    pub fn from_file(path: &Path) -> Result<Self, String> {
+    pub(crate) fn from_file(path: &Path) -> Result<Self, String> {
         let text = text::read_file(path);
         let text = text.map_err(|error| format!("failed to read {}: {error}", path.display()))?;
         let invalid =

@@ -90,7 +90,7 @@ pub enum PodConnectionMode {
 impl KubeOptions {
     /// Returns the options as command-line arguments, omitting those that have their default value.
     #[must_use]
-    pub fn to_arguments(&self) -> Vec<String> {
+    pub(crate) fn to_arguments(&self) -> Vec<String> {
         let path = |path: &Path| path.display().to_string();
         let reach = self.reach.to_possible_value();
         let reach = reach.filter(|_| self.reach != PodConnectionMode::default());

@@ -56,7 +56,7 @@ const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// # Errors
 ///
 /// Fails if no usable cluster is available.
-pub fn run(
+pub(crate) fn run(
     options: &KubeOptions,
     commands: &ConfiguredHostShellCommands,
     request: &RunRequest,

@@ -13,7 +13,7 @@ use std::{
 pub(super) const POD_GATEWAY_IP: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
 
 /// Returns the IPs for components inside the harness process: the API server, the operator and clients.
-pub fn ips_for_in_process_hosts() -> impl Iterator<Item = Ipv4Addr> {
+pub(crate) fn ips_for_in_process_hosts() -> impl Iterator<Item = Ipv4Addr> {
     (10..250).map(|host| Ipv4Addr::new(10, 244, 255, host))
 }
 

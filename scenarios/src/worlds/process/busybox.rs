@@ -33,7 +33,7 @@ use super::{
 
 /// The host's busybox executable and its list of applets.
 #[derive(Clone, Debug)]
-pub struct Busybox {
+pub(crate) struct Busybox {
     program: PathBuf,
     applets: String,
 }
@@ -44,7 +44,7 @@ impl Busybox {
     /// # Errors
     ///
     /// If it is not installed or cannot be run.
-    pub fn find() -> io::Result<Self> {
+    pub(crate) fn find() -> io::Result<Self> {
         let program = container::find_executable("busybox", &env::var("PATH").unwrap_or_default())?;
         let listed = Command::new(&program).arg("--list").output()?;
         Ok(Self { program, applets: String::from_utf8_lossy(&listed.stdout).into_owned() })
@@ -53,7 +53,7 @@ impl Busybox {
     /// Returns a simulated container image that runs scripts with the host's busybox. The scripts run in `sandbox`, and
     /// are connected to the simulated network of `world`.
     #[must_use]
-    pub fn image(&self, sandbox: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
+    pub(crate) fn image(&self, sandbox: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
         let (disk, bridges) = (sandbox.tmpfs_dir().to_owned(), SimNetworkBridge::from_world(world));
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }

@@ -38,12 +38,12 @@ mod supervisor;
 mod volume;
 mod wal;
 
-pub use address::ips_for_in_process_hosts;
-pub use busybox::Busybox;
+pub(crate) use address::ips_for_in_process_hosts;
+pub(crate) use busybox::Busybox;
 pub use etcd_binary::{EtcdBinary, FindEtcdError};
 pub use faults::{NoSuchPod, OneWayPartition, ProcessFaultInjector};
 pub(super) use image::operator_binary;
-pub use operator_program::{OperatorLaunchCommands, OperatorProgram};
+pub(crate) use operator_program::{OperatorLaunchCommands, OperatorProgram};
 pub use permission::SandboxError;
 pub use runtime::ProcessRuntime;
 pub use sandbox::NamespaceSandbox;

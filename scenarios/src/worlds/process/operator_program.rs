@@ -42,13 +42,13 @@ const MAX_LOG_LINES: usize = 200;
 const LEASE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug)]
-pub struct OperatorLaunchCommands {
+pub(crate) struct OperatorLaunchCommands {
     pub operator: String,
     pub another_build: Option<String>,
     pub environment: BTreeMap<String, String>,
 }
 
-pub struct OperatorProgram {
+pub(crate) struct OperatorProgram {
     supervisor: Arc<OperatorSupervisor>,
     task: AbortHandle,
 }
@@ -82,7 +82,7 @@ impl OperatorProgram {
     /// # Errors
     ///
     /// When the simulated network has no free address.
-    pub fn start(
+    pub(crate) fn start(
         world: &World,
         commands: OperatorLaunchCommands,
         interceptor: Option<Arc<dyn OutgoingCallInterceptor>>,

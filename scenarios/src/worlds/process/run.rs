@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Runs a scenario in real time on real etcd processes, in a sandbox of its own.
-pub fn run(
+pub(crate) fn run(
     sandbox: &NamespaceSandbox,
     etcd_binaries: &[EtcdBinary],
     third_party: Option<&ThirdPartyOperator>,

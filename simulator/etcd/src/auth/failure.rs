@@ -3,7 +3,7 @@
 use tonic::{Code, Status};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AuthFailure {
+pub(crate) enum AuthFailure {
     #[error("etcdserver: root user does not exist")]
     RootMissing,
     #[error("etcdserver: root user does not have root role")]
@@ -42,7 +42,7 @@ pub enum AuthFailure {
 
 impl AuthFailure {
     #[must_use]
-    pub fn code(self) -> Code {
+    pub(crate) fn code(self) -> Code {
         use AuthFailure::*;
         match self {
             RootMissing | RootWithoutRole | UserExists | NoSuchUser | RoleExists | NoSuchRole

@@ -15,7 +15,7 @@ use etcd_client::proto::{
     PbAuthUserDeleteRequest, PbAuthUserGrantRoleRequest, PbAuthUserRevokeRoleRequest,
 };
 
-pub use failure::AuthFailure;
+pub(crate) use failure::AuthFailure;
 use ranges::covers_range;
 
 /// The name of etcd's superuser, and also of the role that grants all permissions.

@@ -22,7 +22,7 @@ pub(crate) type ApiResult<T = ()> = Result<T, ApiError>;
 
 /// A validation error for one field, like Kubernetes' `StatusCause`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StatusCause {
+pub(crate) struct StatusCause {
     /// Machine-readable reason, for example `FieldValueInvalid`.
     pub reason: &'static str,
     pub field: String,
@@ -31,11 +31,15 @@ pub struct StatusCause {
 }
 
 impl StatusCause {
-    pub fn required(field: impl Into<String>, detail: impl Display) -> Self {
+    pub(crate) fn required(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueRequired", field, append_detail_to_message("Required value", detail))
     }
 
-    pub fn invalid(field: impl Into<String>, value: impl Display, detail: impl Display) -> Self {
+    pub(crate) fn invalid(
+        field: impl Into<String>,
+        value: impl Display,
+        detail: impl Display,
+    ) -> Self {
         Self::new("FieldValueInvalid", field, format!("Invalid value: {value}: {detail}"))
     }
 
@@ -48,18 +52,18 @@ impl StatusCause {
         Self::invalid(field, format_args!("{text:?}"), detail)
     }
 
-    pub fn unsupported(field: impl Into<String>, value: &str, supported: &[&str]) -> Self {
+    pub(crate) fn unsupported(field: impl Into<String>, value: &str, supported: &[&str]) -> Self {
         let known: Vec<String> = supported.iter().map(|value| format!("{value:?}")).collect();
         let message =
             format!("Unsupported value: {value:?}: supported values: {}", known.join(", "));
         Self::new("FieldValueNotSupported", field, message)
     }
 
-    pub fn forbidden(field: impl Into<String>, detail: impl Display) -> Self {
+    pub(crate) fn forbidden(field: impl Into<String>, detail: impl Display) -> Self {
         Self::new("FieldValueForbidden", field, append_detail_to_message("Forbidden", detail))
     }
 
-    pub fn duplicate(field: impl Into<String>, value: impl Display) -> Self {
+    pub(crate) fn duplicate(field: impl Into<String>, value: impl Display) -> Self {
         Self::new("FieldValueDuplicate", field, format!("Duplicate value: {value}"))
     }
 
@@ -68,7 +72,11 @@ impl StatusCause {
         Self::new("FieldValueTooLong", field, message)
     }
 
-    pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
+    pub(crate) fn new(
+        reason: &'static str,
+        field: impl Into<String>,
+        message: impl Into<String>,
+    ) -> Self {
         Self { reason, field: field.into(), message: message.into() }
     }
 }
@@ -90,7 +98,7 @@ fn append_detail_to_message(message: &str, detail: impl Display) -> String {
 
 impl ApiError {
     #[must_use]
-    pub fn unknown_api_path() -> Self {
+    pub(crate) fn unknown_api_path() -> Self {
         Self::new(404, "NotFound", "the server could not find the requested resource")
             .with_details(json!({}))
     }
@@ -110,13 +118,13 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn method_not_allowed() -> Self {
+    pub(crate) fn method_not_allowed() -> Self {
         let message = "the server does not allow this method on the requested resource";
         Self::new(405, "MethodNotAllowed", message).with_details(json!({}))
     }
 
     #[must_use]
-    pub fn unsupported_media_type(accepted: &str) -> Self {
+    pub(crate) fn unsupported_media_type(accepted: &str) -> Self {
         let message = format!(
             "the body of the request was in an unknown format - accepted media types include: {accepted}"
         );
@@ -125,14 +133,14 @@ impl ApiError {
 
     /// Creates a 413 error for a request body over `limit` bytes.
     #[must_use]
-    pub fn too_large(limit: usize) -> Self {
+    pub(crate) fn too_large(limit: usize) -> Self {
         let message = format!("Request entity too large: limit is {limit}");
         Self::new(413, "RequestEntityTooLarge", message)
     }
 
     /// Creates a 422 error for invalid or conflicting request options. `kind` is, for example, `ListOptions`.
     #[must_use]
-    pub fn invalid_options(kind: &str, causes: &[StatusCause]) -> Self {
+    pub(crate) fn invalid_options(kind: &str, causes: &[StatusCause]) -> Self {
         let texts: Vec<String> =
             causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
         let message =
@@ -145,7 +153,7 @@ impl ApiError {
     /// Creates a 422 error for a patch that produces an invalid object. The message quotes `invalid_value`, followed by
     /// `detail`.
     #[must_use]
-    pub fn invalid_patch(invalid_value: &str, detail: &str) -> Self {
+    pub(crate) fn invalid_patch(invalid_value: &str, detail: &str) -> Self {
         let cause = StatusCause::invalid_string_value("patch", invalid_value, detail);
         let message = format!(" \"\" is invalid: patch: {}", cause.message);
         Self::new(422, "Invalid", message).with_details(json!({"causes": causes_to_json(&[cause])}))
@@ -153,13 +161,13 @@ impl ApiError {
 
     /// Creates a 410 `Expired` error for a `resourceVersion` that is too old.
     #[must_use]
-    pub fn expired(message: impl Into<String>) -> Self {
+    pub(crate) fn expired(message: impl Into<String>) -> Self {
         Self::new(410, "Expired", message)
     }
 
     /// Creates a 501 error for a feature that the simulator does not implement, so that it is never silently ignored.
     #[must_use]
-    pub fn not_modelled(feature: impl Display) -> Self {
+    pub(crate) fn not_modelled(feature: impl Display) -> Self {
         Self::new(501, "InternalError", format!("not modelled: {feature}"))
     }
 
@@ -176,13 +184,13 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn with_details(mut self, details: Value) -> Self {
+    pub(crate) fn with_details(mut self, details: Value) -> Self {
         self.details = Some(Box::new(details));
         self
     }
 
     #[must_use]
-    pub fn details(&self) -> Option<&Value> {
+    pub(crate) fn details(&self) -> Option<&Value> {
         self.details.as_deref()
     }
 
@@ -196,13 +204,8 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn is_not_found(&self) -> bool {
+    pub(crate) fn is_not_found(&self) -> bool {
         self.reason == "NotFound"
-    }
-
-    #[must_use]
-    pub fn is_conflict(&self) -> bool {
-        self.reason == "Conflict"
     }
 
     #[must_use]

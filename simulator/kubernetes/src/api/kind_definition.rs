@@ -120,7 +120,7 @@ pub(crate) struct ApiGroupConversion {
 
 impl KindDefinition {
     /// Default properties and hooks. Built-in kinds override some of them; kinds defined by CRDs override none.
-    pub const DEFAULTS: Self = Self {
+    pub(crate) const DEFAULTS: Self = Self {
         id: "",
         api: ("", "v1"),
         names: ["", "", ""],

@@ -19,7 +19,7 @@
 mod admission;
 mod amounts;
 mod binary_data;
-pub mod condition;
+pub(crate) mod condition;
 mod crd_status;
 mod crds;
 mod custom;
@@ -58,21 +58,24 @@ use self::{
 };
 pub(crate) use admission::namespace_quota_usage;
 pub use admission::{
-    add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
+    add_ons::{AdmissionAddOns, MESH_IMAGE},
     outage::WriteOutageCause,
     policies::AdmissionPolicy,
 };
+
 pub(crate) use amounts::effective_pod_resources;
 pub(crate) use binary_data::decode_base64;
+pub use error::ApiError;
 pub(crate) use error::ApiResult;
-pub use error::{ApiError, StatusCause};
+pub(crate) use error::StatusCause;
 pub use http_server::{serve, serve_with_handshake};
 pub(crate) use kinds::{NOT_READY_TAINT, pod_qos_class};
 pub use options::{AdmissionPlugin, ApiServerOptions, InvalidServiceIpRange, ServiceIpRange};
 pub use resource_type::Resource;
 pub use server::{LogRequest, LogSource};
+pub(crate) use storage::changes::ObjectChange;
 pub(crate) use storage::missing_behavior::{API_SERVER_COMPONENT, NOT_MODELLED_REASON};
-pub use storage::{changes::ObjectChange, store::CreateDeleteCounts};
+pub use storage::store::CreateDeleteCounts;
 pub use user::ClientIdentity;
 pub use verbs::{
     rest::ApiResponse,

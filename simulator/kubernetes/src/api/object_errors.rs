@@ -17,31 +17,31 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn already_exists(resource: &Resource, name: &str) -> Self {
+    pub(crate) fn already_exists(resource: &Resource, name: &str) -> Self {
         Self::new(409, "AlreadyExists", format!("{resource} \"{name}\" already exists"))
             .with_object_details(resource, name)
     }
 
     #[must_use]
-    pub fn conflict(resource: &Resource, name: &str, detail: impl Display) -> Self {
+    pub(crate) fn conflict(resource: &Resource, name: &str, detail: impl Display) -> Self {
         let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {detail}");
         Self::new(409, "Conflict", message).with_object_details(resource, name)
     }
 
     #[must_use]
-    pub fn resource_version_conflict(resource: &Resource, name: &str) -> Self {
+    pub(crate) fn resource_version_conflict(resource: &Resource, name: &str) -> Self {
         let why = "the object has been modified; please apply your changes to the latest version and try again";
         Self::conflict(resource, name, why)
     }
 
     #[must_use]
-    pub fn forbidden(resource: &Resource, name: &str, detail: impl Display) -> Self {
+    pub(crate) fn forbidden(resource: &Resource, name: &str, detail: impl Display) -> Self {
         Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {detail}"))
             .with_object_details(resource, name)
     }
 
     #[must_use]
-    pub fn invalid(resource: &Resource, name: &str, causes: &[StatusCause]) -> Self {
+    pub(crate) fn invalid(resource: &Resource, name: &str, causes: &[StatusCause]) -> Self {
         let mut texts: Vec<String> = Vec::new();
         for cause in causes {
             let text = format!("{}: {}", cause.field, cause.message);

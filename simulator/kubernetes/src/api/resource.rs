@@ -1,33 +1,27 @@
 //! The built-in resources, such as [`PODS`]. Each is defined in a file of `kinds`.
 
 pub use super::kinds::{
-    claim::PERSISTENT_VOLUME_CLAIMS,
-    config_map::CONFIG_MAPS,
+    claim::PERSISTENT_VOLUME_CLAIMS, config_map::CONFIG_MAPS,
+    disruption_budget::POD_DISRUPTION_BUDGETS, lease::LEASES, node::NODES, pod::PODS,
+    resource_quota::RESOURCE_QUOTAS, secret::SECRETS, service::SERVICES,
+    stateful_set::STATEFUL_SETS, storage_class::STORAGE_CLASSES, volume::PERSISTENT_VOLUMES,
+};
+pub(crate) use super::kinds::{
     controller_revision::CONTROLLER_REVISIONS,
     crd::CUSTOM_RESOURCE_DEFINITIONS,
     deployment::DEPLOYMENTS,
-    disruption_budget::POD_DISRUPTION_BUDGETS,
     endpoint_slice::ENDPOINT_SLICES,
     endpoints::ENDPOINTS,
     event::{EVENTS, EVENTS_V1},
     job::JOBS,
-    lease::LEASES,
     limit_range::LIMIT_RANGES,
     namespace::NAMESPACES,
     network_policy::NETWORK_POLICIES,
-    node::NODES,
-    pod::PODS,
     priority_class::PRIORITY_CLASSES,
     replica_set::REPLICA_SETS,
-    resource_quota::RESOURCE_QUOTAS,
     role::{CLUSTER_ROLES, ROLES},
     role_binding::{CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS},
-    secret::SECRETS,
-    service::SERVICES,
     service_account::SERVICE_ACCOUNTS,
-    stateful_set::STATEFUL_SETS,
-    storage_class::STORAGE_CLASSES,
-    volume::PERSISTENT_VOLUMES,
 };
 pub(crate) use super::kinds::{
     daemon_set::DAEMON_SETS,

@@ -61,26 +61,26 @@ impl Resource {
     }
 
     #[must_use]
-    pub fn api_version(&self) -> String {
+    pub(crate) fn api_version(&self) -> String {
         let Self { group, version, .. } = self;
         if group.is_empty() { version.to_string() } else { format!("{group}/{version}") }
     }
 
     /// Returns `plural.group`, the form in which error messages name a resource.
     #[must_use]
-    pub fn qualified_name(&self) -> String {
+    pub(crate) fn qualified_name(&self) -> String {
         group_qualified_name(&self.plural, &self.group)
     }
 
     /// Returns `Kind.group`, as used in validation errors.
     #[must_use]
-    pub fn qualified_kind(&self) -> String {
+    pub(crate) fn qualified_kind(&self) -> String {
         group_qualified_name(&self.kind, &self.group)
     }
 
     /// Returns the URL prefix of the group and version, such as `/apis/apps/v1`.
     #[must_use]
-    pub fn api_path(&self) -> String {
+    pub(crate) fn api_path(&self) -> String {
         let root = if self.group.is_empty() { "api" } else { "apis" };
         format!("/{root}/{}", self.api_version())
     }

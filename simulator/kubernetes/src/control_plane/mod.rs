@@ -11,11 +11,7 @@ mod nodes;
 mod tests;
 pub(crate) mod topology;
 
-use std::{
-    collections::BTreeMap,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
@@ -56,7 +52,8 @@ use crate::controllers::client::{ControlPlaneTraceEntry, ControllerClient};
 pub use driver::{
     ControlPlaneTaskSignals, SharedContainerRuntime, container_log_callback, run_control_plane,
 };
-pub use topology::{ClusterTopology, VolumeTopology, volume_node_affinity};
+pub(crate) use topology::volume_node_affinity;
+pub use topology::{ClusterTopology, VolumeTopology};
 
 /// The maximum number of rounds in one call of `step`. A round runs every controller and kubelet once. If work remains
 /// after this many rounds, the controllers must be undoing each other's work, so `step` panics.
@@ -171,13 +168,13 @@ impl ControlPlane {
     }
 
     #[must_use]
-    pub fn next_due_time(&self) -> Option<Timestamp> {
+    pub(crate) fn next_due_time(&self) -> Option<Timestamp> {
         let queues = self.loops.iter().filter_map(|entry| entry.queue.next_due_time());
         queues.chain(self.kubelets.next_deadline()).min()
     }
 
     /// Removes and returns the trace entries recorded since the last call, in order.
-    pub fn take_trace_entries(&mut self) -> Vec<ControlPlaneTraceEntry> {
+    pub(crate) fn take_trace_entries(&mut self) -> Vec<ControlPlaneTraceEntry> {
         std::mem::take(&mut self.notes)
     }
 
@@ -201,7 +198,7 @@ impl ControlPlane {
 
     /// Returns the last two runs of a pod's container, which `kubectl logs` and `kubectl logs --previous` read.
     #[must_use]
-    pub fn recent_container_ids(
+    pub(crate) fn recent_container_ids(
         &self,
         namespace: &str,
         pod: &str,
@@ -307,16 +304,6 @@ impl ControlPlane {
         }
         busy
     }
-}
-
-#[must_use]
-pub fn pick_service_backend(
-    proxy: &Mutex<Proxy>,
-    ip: IpAddr,
-    port: u16,
-    now: Timestamp,
-) -> Option<SocketAddr> {
-    proxy.lock().pick_endpoint(ip, port, now)
 }
 
 fn build_control_loops(

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::controllers::object::Meta;
 
-pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
-pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+pub(crate) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
+pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClusterTopology {
@@ -47,7 +47,7 @@ impl VolumeTopology {
 /// Returns the `spec.nodeAffinity` of a volume that `provisioner` creates for `node`, or `None` if every node can
 /// attach it.
 #[must_use]
-pub fn volume_node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
+pub(crate) fn volume_node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
     let found = VolumeTopology::PROVISIONERS.iter().find(|(_, name, _)| *name == provisioner);
     let (.., key) = found.filter(|(.., key)| !key.is_empty())?;
     let domain = node.label(key)?;
@@ -56,7 +56,7 @@ pub fn volume_node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
 }
 
 #[must_use]
-pub fn is_local_to_node(volume: &Value, node: &str) -> bool {
+pub(crate) fn is_local_to_node(volume: &Value, node: &str) -> bool {
     let terms = volume.items("/spec/nodeAffinity/required/nodeSelectorTerms");
     let mut expressions = terms.iter().flat_map(|term| term.items("/matchExpressions"));
     expressions.any(|it| it["key"] == HOSTNAME_LABEL && it["values"] == json!([node]))

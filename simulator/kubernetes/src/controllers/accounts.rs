@@ -19,7 +19,7 @@ const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";
 
 /// The controller that creates each namespace's `default` ServiceAccount and root CA ConfigMap.
 #[derive(Debug, Default)]
-pub struct ServiceAccountController;
+pub(crate) struct ServiceAccountController;
 
 impl Controller for ServiceAccountController {
     fn name(&self) -> &'static str {

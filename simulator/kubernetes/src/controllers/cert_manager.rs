@@ -53,7 +53,7 @@ pub type SignCertificateFn = fn(PemKeyPair, &[String], Timestamp) -> Result<PemK
 
 /// The controller that issues a TLS Secret for each `Certificate`.
 #[derive(Debug)]
-pub struct CertManager(pub SignCertificateFn);
+pub(crate) struct CertManager(pub SignCertificateFn);
 
 impl Controller for CertManager {
     fn name(&self) -> &'static str {

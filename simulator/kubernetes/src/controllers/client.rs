@@ -16,7 +16,7 @@ pub(crate) use crate::api::ApiResult;
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource, resource::PODS};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ControlPlaneTraceEntry {
+pub(crate) struct ControlPlaneTraceEntry {
     /// The component that acted, such as `statefulset-controller` or `kubelet/node-1`.
     pub who: String,
     pub what: String,
@@ -26,7 +26,7 @@ pub struct ControlPlaneTraceEntry {
 /// adds entries to the simulation's log (the trace).
 ///
 /// A failed write returns the API server's error, such as a conflict if the object changed after it was read.
-pub struct ControllerClient<'a> {
+pub(crate) struct ControllerClient<'a> {
     api: &'a mut ApiServer,
     recorder: &'a mut EventRecorder,
     notes: &'a mut Vec<ControlPlaneTraceEntry>,
@@ -39,7 +39,7 @@ pub struct ControllerClient<'a> {
 impl<'a> ControllerClient<'a> {
     /// Creates a client for one reconcile at time `now`. The client logs its actions to `trace_entries` under
     /// `component_name`. `manager` is the field manager of its writes.
-    pub fn new(
+    pub(crate) fn new(
         api: &'a mut ApiServer,
         recorder: &'a mut EventRecorder,
         trace_entries: &'a mut Vec<ControlPlaneTraceEntry>,
@@ -60,17 +60,22 @@ impl<'a> ControllerClient<'a> {
 
     /// Returns the time of this reconcile.
     #[must_use]
-    pub fn now(&self) -> Timestamp {
+    pub(crate) fn now(&self) -> Timestamp {
         self.now
     }
 
     #[must_use]
-    pub fn api(&self) -> &ApiServer {
+    pub(crate) fn api(&self) -> &ApiServer {
         self.api
     }
 
     #[must_use]
-    pub fn get(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
+    pub(crate) fn get(
+        &self,
+        resource: &Resource,
+        namespace: &str,
+        name: &str,
+    ) -> Option<Arc<Value>> {
         self.api.get(resource, namespace, name)
     }
 
@@ -79,27 +84,31 @@ impl<'a> ControllerClient<'a> {
     }
 
     #[must_use]
-    pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
+    pub(crate) fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         self.api.list(resource, namespace)
     }
 
-    pub fn create(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
+    pub(crate) fn create(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         let about = format!("create {} {}", resource.singular, ObjectKey::from_object(&object));
         let manager = self.manager;
         self.write(&about, object, |api, now, object| api.create(now, manager, resource, object))
     }
 
     /// Replaces an object, except for its status.
-    pub fn update(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
+    pub(crate) fn update(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         self.update_subresource(resource, "", object)
     }
 
-    pub fn update_status(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
+    pub(crate) fn update_status(
+        &mut self,
+        resource: &Resource,
+        object: Value,
+    ) -> ApiResult<Arc<Value>> {
         self.update_subresource(resource, "status", object)
     }
 
     /// Updates the given subresource of an object, or the object itself if `subresource` is empty.
-    pub fn update_subresource(
+    pub(crate) fn update_subresource(
         &mut self,
         resource: &Resource,
         subresource: &str,
@@ -115,7 +124,7 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Deletes an object with a UID precondition and background propagation.
-    pub fn delete(&mut self, resource: &Resource, object: &Value) -> ApiResult<Arc<Value>> {
+    pub(crate) fn delete(&mut self, resource: &Resource, object: &Value) -> ApiResult<Arc<Value>> {
         let options = DeleteOptions {
             propagation: Some(Propagation::Background),
             uid: Some(object.uid().to_owned()),
@@ -135,7 +144,7 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Deletes an object by name, without preconditions.
-    pub fn delete_named(
+    pub(crate) fn delete_named(
         &mut self,
         resource: &Resource,
         namespace: &str,
@@ -144,7 +153,7 @@ impl<'a> ControllerClient<'a> {
         self.delete_with_options(resource, namespace, name, &DeleteOptions::default())
     }
 
-    pub fn delete_with_options(
+    pub(crate) fn delete_with_options(
         &mut self,
         resource: &Resource,
         namespace: &str,
@@ -159,7 +168,7 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Makes `owner` the controller of `object` by adding an owner reference. `object` must have no controller yet.
-    pub fn adopt(
+    pub(crate) fn adopt(
         &mut self,
         resource: &Resource,
         object: &Value,
@@ -175,7 +184,7 @@ impl<'a> ControllerClient<'a> {
         self.update(resource, adopted)
     }
 
-    pub fn remove_owner_reference(
+    pub(crate) fn remove_owner_reference(
         &mut self,
         resource: &Resource,
         object: &Value,
@@ -188,19 +197,19 @@ impl<'a> ControllerClient<'a> {
         self.update(resource, released)
     }
 
-    pub fn record_event(&mut self, involved_object: &Value, reason: &str, message: &str) {
+    pub(crate) fn record_event(&mut self, involved_object: &Value, reason: &str, message: &str) {
         if !self.is_waiting_for_webhook {
             self.recorder.record(self.api, self.now, involved_object, ("Normal", reason), message);
         }
     }
 
-    pub fn record_warning(&mut self, involved_object: &Value, reason: &str, message: &str) {
+    pub(crate) fn record_warning(&mut self, involved_object: &Value, reason: &str, message: &str) {
         if !self.is_waiting_for_webhook {
             self.recorder.record(self.api, self.now, involved_object, ("Warning", reason), message);
         }
     }
 
-    pub fn record_container_event(
+    pub(crate) fn record_container_event(
         &mut self,
         pod: &Value,
         container: &str,
@@ -211,7 +220,7 @@ impl<'a> ControllerClient<'a> {
         self.recorder.record_for_field(self.api, self.now, pod, &field, type_and_reason, message);
     }
 
-    pub fn trace(&mut self, message: impl Display) {
+    pub(crate) fn trace(&mut self, message: impl Display) {
         self.notes
             .push(ControlPlaneTraceEntry { who: self.who.clone(), what: message.to_string() });
     }

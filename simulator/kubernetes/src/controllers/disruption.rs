@@ -24,7 +24,7 @@ use crate::api::{
 const DISRUPTED_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 #[derive(Debug, Default)]
-pub struct DisruptionController;
+pub(crate) struct DisruptionController;
 
 impl Controller for DisruptionController {
     fn name(&self) -> &'static str {

@@ -18,7 +18,7 @@ const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// The format in which a Kubernetes Event stores its time and repeat count. Kubernetes has two such formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventTimeAndCountFormat {
+pub(crate) enum EventTimeAndCountFormat {
     /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.
     Counted,
     /// Uses the Event fields `eventTime` and `series`, as the scheduler does.
@@ -26,7 +26,7 @@ pub enum EventTimeAndCountFormat {
 }
 
 #[derive(Debug)]
-pub struct EventRecorder {
+pub(crate) struct EventRecorder {
     component: String,
     host: String,
     style: EventTimeAndCountFormat,
@@ -51,7 +51,7 @@ struct TokenBucket {
 impl EventRecorder {
     /// Creates a recorder for `component`. `host` is the name of the node that the component runs on, and may be empty.
     #[must_use]
-    pub fn new(component: &str, host: &str, style: EventTimeAndCountFormat) -> Self {
+    pub(crate) fn new(component: &str, host: &str, style: EventTimeAndCountFormat) -> Self {
         Self {
             component: component.to_owned(),
             host: host.to_owned(),
@@ -63,7 +63,7 @@ impl EventRecorder {
     }
 
     /// Records an Event about an object. `type_and_reason` is a pair such as `("Warning", "FailedMount")`.
-    pub fn record(
+    pub(crate) fn record(
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
@@ -75,7 +75,7 @@ impl EventRecorder {
     }
 
     /// Records an Event about one part of an object. `field_path` names the part, such as `spec.containers{etcd}`.
-    pub fn record_for_field(
+    pub(crate) fn record_for_field(
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,

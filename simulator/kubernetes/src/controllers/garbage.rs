@@ -23,7 +23,7 @@ const ORPHAN_FINALIZER: &str = "orphan";
 /// The garbage collector controller. It watches object changes to maintain an index from each owner's UID to that
 /// owner's dependents.
 #[derive(Debug, Default)]
-pub struct GarbageCollector {
+pub(crate) struct GarbageCollector {
     dependents: BTreeMap<String, BTreeSet<ObjectKey>>,
 }
 

@@ -6,29 +6,29 @@
 //!
 //! Read the shared modules [`object`], [`queue`] and [`client`] first. Most other modules implement one controller.
 
-pub mod accounts;
+pub(crate) mod accounts;
 pub mod cert_manager;
-pub mod client;
+pub(crate) mod client;
 pub(crate) mod daemon_set;
 pub(crate) mod deployment;
-pub mod disruption;
-pub mod endpoints;
-pub mod events;
-pub mod garbage;
+pub(crate) mod disruption;
+pub(crate) mod endpoints;
+pub(crate) mod events;
+pub(crate) mod garbage;
 pub(crate) mod job;
-pub mod namespaces;
-pub mod node_lifecycle;
-pub mod pods;
-pub mod queue;
-pub mod quotas;
+pub(crate) mod namespaces;
+pub(crate) mod node_lifecycle;
+pub(crate) mod pods;
+pub(crate) mod queue;
+pub(crate) mod quotas;
 pub(crate) mod replica_set;
 mod revisions;
 pub(crate) mod role_aggregation;
-pub mod scheduler;
-pub mod statefulset;
+pub(crate) mod scheduler;
+pub(crate) mod statefulset;
 pub mod timings;
-pub mod unmodelled;
-pub mod volumes;
+pub(crate) mod unmodelled;
+pub(crate) mod volumes;
 mod workload;
 
 pub use super::{object, selector};

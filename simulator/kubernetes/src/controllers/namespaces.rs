@@ -18,7 +18,7 @@ use crate::api::{
 
 /// The controller that empties and finalizes terminating namespaces.
 #[derive(Debug, Default)]
-pub struct NamespaceController;
+pub(crate) struct NamespaceController;
 
 impl Controller for NamespaceController {
     fn name(&self) -> &'static str {

@@ -46,7 +46,7 @@ pub(crate) const HEALTHY_NODE_CONDITIONS: [(&str, &str, &str, &str); 4] = [
 ];
 
 /// The controller that marks and taints unreachable nodes and evicts their pods.
-pub struct NodeLifecycleController {
+pub(crate) struct NodeLifecycleController {
     grace: SignedDuration,
     period: SignedDuration,
     silent: Arc<Mutex<BTreeMap<String, Timestamp>>>,
@@ -55,7 +55,7 @@ pub struct NodeLifecycleController {
 
 impl NodeLifecycleController {
     /// Creates the controller. `silent` maps each unreachable node to the time its heartbeats stopped.
-    pub fn new(timings: &Timings, silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>) -> Self {
+    pub(crate) fn new(timings: &Timings, silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>) -> Self {
         Self {
             grace: timings.node_grace,
             period: timings.node_monitor,

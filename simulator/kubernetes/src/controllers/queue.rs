@@ -15,7 +15,7 @@ use super::{
 use crate::api::{ApiServer, ObjectChange};
 
 /// A simulated Kubernetes controller. It decides which objects a change affects, and reconciles those objects.
-pub trait Controller: Send {
+pub(crate) trait Controller: Send {
     /// Returns the controller's name for traces and Events.
     fn name(&self) -> &'static str;
 
@@ -31,7 +31,7 @@ pub trait Controller: Send {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Requeue {
+pub(crate) enum Requeue {
     /// Reconcile the object again only when it changes.
     No,
     /// Reconcile the object again no later than this time.
@@ -40,7 +40,7 @@ pub enum Requeue {
 
 impl Requeue {
     #[must_use]
-    pub fn earliest(self, other: Self) -> Self {
+    pub(crate) fn earliest(self, other: Self) -> Self {
         match (self, other) {
             (Self::At(one), Self::At(two)) => Self::At(one.min(two)),
             (Self::No, again) | (again, Self::No) => again,
@@ -49,7 +49,7 @@ impl Requeue {
 }
 
 #[derive(Debug, Default)]
-pub struct WorkQueue {
+pub(crate) struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
     changed: DelayQueue,
     /// The objects that wait for a retry or a timed requeue. A reconcile triggered by a change does not cancel these
@@ -101,12 +101,12 @@ impl<K: Clone + Ord> DelayQueue<K> {
 
 impl WorkQueue {
     /// Queues a reconcile of `key` at `due_at`, unless one is already queued for an earlier time.
-    pub fn add(&mut self, key: ObjectKey, due_at: Timestamp) {
+    pub(crate) fn add(&mut self, key: ObjectKey, due_at: Timestamp) {
         self.changed.add(key, due_at);
     }
 
     /// Removes and returns the next key that is due at `now`.
-    pub fn pop(&mut self, now: Timestamp) -> Option<ObjectKey> {
+    pub(crate) fn pop(&mut self, now: Timestamp) -> Option<ObjectKey> {
         let again_first = match (self.changed.next_due_time(), self.again.next_due_time()) {
             (Some(changed), Some(again)) => again < changed,
             (changed, _) => changed.is_none(),
@@ -115,12 +115,17 @@ impl WorkQueue {
     }
 
     #[must_use]
-    pub fn next_due_time(&self) -> Option<Timestamp> {
+    pub(crate) fn next_due_time(&self) -> Option<Timestamp> {
         self.changed.next_due_time().into_iter().chain(self.again.next_due_time()).min()
     }
 
     /// Records the outcome of a reconcile, and queues a requeue or a retry with backoff if needed.
-    pub fn record_outcome(&mut self, key: ObjectKey, outcome: &ApiResult<Requeue>, now: Timestamp) {
+    pub(crate) fn record_outcome(
+        &mut self,
+        key: ObjectKey,
+        outcome: &ApiResult<Requeue>,
+        now: Timestamp,
+    ) {
         match outcome {
             Ok(again) => {
                 self.failures.remove(&key);

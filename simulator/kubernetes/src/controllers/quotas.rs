@@ -18,7 +18,7 @@ use crate::api::{
 const QUOTA_RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
 #[derive(Debug, Default)]
-pub struct ResourceQuotaController;
+pub(crate) struct ResourceQuotaController;
 
 impl Controller for ResourceQuotaController {
     fn name(&self) -> &'static str {

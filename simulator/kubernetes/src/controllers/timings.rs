@@ -14,14 +14,15 @@ pub struct DelayRange {
 
 impl DelayRange {
     #[must_use]
-    pub const fn millis(min_millis: i64, max_millis: i64) -> Self {
+    pub(crate) const fn millis(min_millis: i64, max_millis: i64) -> Self {
         Self {
             least: SignedDuration::from_millis(min_millis),
             most: SignedDuration::from_millis(max_millis),
         }
     }
 
-    pub const NONE: Self = Self::millis(0, 0);
+    #[cfg(test)]
+    pub(crate) const NONE: Self = Self::millis(0, 0);
 }
 
 /// All delays of the control plane. The defaults match an idle three-node Kubernetes 1.34 cluster, where a pod runs
@@ -130,18 +131,18 @@ impl Timings {
 }
 
 #[derive(Debug)]
-pub struct DelaySampler {
+pub(crate) struct DelaySampler {
     rng: SmallRng,
 }
 
 impl DelaySampler {
     #[must_use]
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self { rng: SmallRng::seed_from_u64(seed) }
     }
 
     /// Draws a duration uniformly from the given range.
-    pub fn sample_delay(&mut self, delay: DelayRange) -> SignedDuration {
+    pub(crate) fn sample_delay(&mut self, delay: DelayRange) -> SignedDuration {
         let spread = (delay.most - delay.least).as_micros();
         let spread = i64::try_from(spread).unwrap_or(i64::MAX);
         if spread <= 0 {

@@ -21,7 +21,7 @@ pub(super) fn unmodelled_job_feature(job: &Value) -> Option<&'static str> {
 
 /// A controller that records a `NotModelled` warning Event on each new Job that uses a feature the simulator lacks.
 #[derive(Debug, Default)]
-pub struct UnmodelledJobReporter;
+pub(crate) struct UnmodelledJobReporter;
 
 impl Controller for UnmodelledJobReporter {
     fn name(&self) -> &'static str {

@@ -11,7 +11,7 @@ const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_secs(600);
 
 /// The exponential back-off state for restarting one container or pulling one image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Backoff {
+pub(crate) struct Backoff {
     entry: Option<BackoffEntry>,
 }
 
@@ -25,7 +25,7 @@ impl Backoff {
     /// Checks whether a retry must still wait after the failure at `failed_at`. If so, returns the full length of the
     /// back-off (not the time remaining). Returns `None` if the retry may start.
     #[must_use]
-    pub fn full_delay_if_backing_off(
+    pub(crate) fn full_delay_if_backing_off(
         &self,
         failed_at: Timestamp,
         now: Timestamp,
@@ -35,7 +35,7 @@ impl Backoff {
     }
 
     /// Records a retry, which lengthens the next back-off delay. `failed_at` is the time of the preceding failure.
-    pub fn record_retry(&mut self, failed_at: Timestamp, now: Timestamp) {
+    pub(crate) fn record_retry(&mut self, failed_at: Timestamp, now: Timestamp) {
         let doubled = |entry: &BackoffEntry| (entry.pause * 2).min(MAX_BACKOFF_DELAY);
         let pause = self.unexpired_entry(failed_at).map_or(INITIAL_BACKOFF_DELAY, doubled);
         self.entry = Some(BackoffEntry { pause, updated: now });

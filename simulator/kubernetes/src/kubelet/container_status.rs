@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TerminationCause {
+pub(crate) enum TerminationCause {
     /// The process exited or was killed.
     Exited,
     OutOfMemory,
@@ -20,7 +20,7 @@ pub enum TerminationCause {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ContainerExit {
+pub(crate) struct ContainerExit {
     pub id: ContainerId,
     /// Exit code; 128 + signal when killed.
     pub code: i32,
@@ -32,7 +32,7 @@ pub struct ContainerExit {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReportedContainerState {
+pub(crate) enum ReportedContainerState {
     Waiting {
         reason: String,
         message: String,
@@ -46,7 +46,7 @@ pub enum ReportedContainerState {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReportedContainerStatus {
+pub(crate) struct ReportedContainerStatus {
     pub state: ReportedContainerState,
     /// The previous termination, reported as `lastState`.
     pub last: Option<ContainerExit>,

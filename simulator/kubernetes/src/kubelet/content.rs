@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::api::decode_base64;
 
 #[must_use]
-pub fn decode_entries(config_map_or_secret: &Value) -> BTreeMap<String, Vec<u8>> {
+pub(crate) fn decode_entries(config_map_or_secret: &Value) -> BTreeMap<String, Vec<u8>> {
     let plain = config_map_or_secret["kind"] == "ConfigMap";
     let entries = |field: &str| config_map_or_secret[field].as_object().into_iter().flatten();
     let data = entries("data").filter_map(|(name, value)| {

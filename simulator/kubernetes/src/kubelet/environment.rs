@@ -18,7 +18,7 @@ use crate::{
 
 /// An error in a container's configuration, reported as `CreateContainerConfigError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ContainerConfigError {
+pub(crate) enum ContainerConfigError {
     /// A referenced ConfigMap or Secret does not exist.
     #[error("{kind} \"{name}\" not found")]
     Missing {
@@ -40,7 +40,7 @@ pub enum ContainerConfigError {
 
 /// The pod and host IPs that the downward API exposes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodAddresses {
+pub(crate) struct PodAddresses {
     pub pod_ip: String,
     pub host_ip: String,
 }
@@ -50,7 +50,7 @@ pub struct PodAddresses {
 /// # Errors
 ///
 /// Fails if a required ConfigMap, Secret or key is missing, or a source is not modelled.
-pub fn resolve_env(
+pub(crate) fn resolve_env(
     api: &ApiServer,
     pod: &Value,
     container: &Value,
@@ -71,7 +71,7 @@ pub fn resolve_env(
 }
 
 #[must_use]
-pub fn expand_arguments(
+pub(crate) fn expand_arguments(
     container: &Value,
     field: &str,
     variables: &BTreeMap<String, String>,
@@ -82,7 +82,7 @@ pub fn expand_arguments(
 
 /// Replaces each `$(NAME)` with its value. `$$` escapes a dollar sign; unknown names are kept.
 #[must_use]
-pub fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
+pub(crate) fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
     let mut expanded = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(dollar) = rest.find('$') {
@@ -160,7 +160,7 @@ fn resolve_env_var(
 /// # Errors
 ///
 /// Fails if the field path is not modelled.
-pub fn resolve_field_ref(
+pub(crate) fn resolve_field_ref(
     pod: &Value,
     path: &str,
     addresses: &PodAddresses,

@@ -8,21 +8,21 @@
 //! file drives all pods of all nodes.
 
 mod attachments;
-pub mod backoff;
+pub(crate) mod backoff;
 mod container;
-pub mod container_status;
-pub mod content;
-pub mod environment;
+pub(crate) mod container_status;
+pub(crate) mod content;
+pub(crate) mod environment;
 mod pod;
 mod pod_context;
-pub mod probe;
+pub(crate) mod probe;
 mod programless;
 mod removal;
 mod running;
 mod shutdown;
-pub mod status;
+pub(crate) mod status;
 mod termination;
-pub mod volumes;
+pub(crate) mod volumes;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -83,7 +83,7 @@ struct Kubelet {
     missed: Vec<RuntimeEvent>,
 }
 
-pub struct Kubelets {
+pub(crate) struct Kubelets {
     timings: Timings,
     draw: DelaySampler,
     nodes: BTreeMap<String, Kubelet>,
@@ -95,7 +95,7 @@ pub struct Kubelets {
 
 /// The IDs of a container's two most recent instances, for `kubectl logs`. Each restart creates a new instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RecentContainerIds {
+pub(crate) struct RecentContainerIds {
     /// The ID of the container's most recent instance, whether it is running or has exited.
     pub latest: Option<ContainerId>,
     /// The ID of the container's previous instance, which `kubectl logs --previous` reads.
@@ -104,7 +104,7 @@ pub struct RecentContainerIds {
 
 impl Kubelets {
     #[must_use]
-    pub fn new(timings: Timings, seed: u64) -> Self {
+    pub(crate) fn new(timings: Timings, seed: u64) -> Self {
         Self {
             timings,
             draw: DelaySampler::new(seed),
@@ -116,7 +116,7 @@ impl Kubelets {
         }
     }
 
-    pub fn add_node(&mut self, name: &str, ip: &str) {
+    pub(crate) fn add_node(&mut self, name: &str, ip: &str) {
         let relist = DelayRange { least: SignedDuration::ZERO, most: self.timings.relist };
         let node = NodeInfo {
             name: name.to_owned(),
@@ -144,14 +144,14 @@ impl Kubelets {
     }
 
     #[must_use]
-    pub fn last_heartbeats_of_down_nodes(&self) -> BTreeMap<String, Timestamp> {
+    pub(crate) fn last_heartbeats_of_down_nodes(&self) -> BTreeMap<String, Timestamp> {
         let silent =
             |(name, kubelet): (&String, &Kubelet)| Some((name.clone(), kubelet.silent_since?));
         self.nodes.iter().filter_map(silent).collect()
     }
 
     /// Schedules a pod sync on the responsible kubelet if the changed object is a pod.
-    pub fn observe_change(&mut self, change: &ObjectChange, now: Timestamp) {
+    pub(crate) fn observe_change(&mut self, change: &ObjectChange, now: Timestamp) {
         if !change.is_for_resource(&PODS) {
             return;
         }
@@ -176,12 +176,12 @@ impl Kubelets {
     }
 
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Timestamp> {
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         self.syncs.next_due_time()
     }
 
     /// Handles runtime events and runs all due pod syncs. Returns whether there was any work.
-    pub fn step(
+    pub(crate) fn step(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
@@ -205,7 +205,7 @@ impl Kubelets {
     /// Returns the IDs of a container's two most recent instances. If a pod was deleted and recreated under the same
     /// name, prefers the pod that still exists.
     #[must_use]
-    pub fn recent_container_ids(
+    pub(crate) fn recent_container_ids(
         &self,
         namespace: &str,
         pod: &str,
@@ -228,7 +228,7 @@ impl Kubelets {
         workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
-    pub fn set_power(
+    pub(crate) fn set_power(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::runtime::{ContainerId, HttpProbe};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ProbeKind {
+pub(crate) enum ProbeKind {
     Startup,
     Readiness,
     Liveness,
@@ -17,7 +17,7 @@ pub enum ProbeKind {
 
 impl ProbeKind {
     #[must_use]
-    pub fn spec_field(self) -> &'static str {
+    pub(crate) fn spec_field(self) -> &'static str {
         match self {
             Self::Startup => "startupProbe",
             Self::Readiness => "readinessProbe",
@@ -26,7 +26,7 @@ impl ProbeKind {
     }
 
     #[must_use]
-    pub fn display_name(self) -> &'static str {
+    pub(crate) fn display_name(self) -> &'static str {
         match self {
             Self::Startup => "Startup",
             Self::Readiness => "Readiness",
@@ -46,7 +46,7 @@ impl ProbeKind {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProbeSettings {
+pub(crate) struct ProbeSettings {
     /// The HTTP request (or TCP connection) that the probe makes.
     pub http: HttpProbe,
     initial_delay: SignedDuration,
@@ -58,7 +58,7 @@ pub struct ProbeSettings {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnsupportedPodSpecError {
+pub(crate) enum UnsupportedPodSpecError {
     /// The pod uses a feature that the simulator does not model. The string describes the feature.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
@@ -83,7 +83,7 @@ impl ProbeSettings {
     /// # Errors
     ///
     /// Fails if the probe is not modelled or names an unknown port.
-    pub fn from_container(
+    pub(crate) fn from_container(
         container: &Value,
         probe_kind: ProbeKind,
     ) -> Result<Option<Self>, UnsupportedPodSpecError> {
@@ -166,7 +166,7 @@ fn resolve_port(
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct ProbedContainerState {
+pub(crate) struct ProbedContainerState {
     pub container: ContainerId,
     pub running_since: Timestamp,
     /// Whether the container has passed its startup probe, or has none.
@@ -176,7 +176,7 @@ pub struct ProbedContainerState {
 
 /// The schedule and recent results of a startup, readiness or liveness probe. Kept when its container restarts.
 #[derive(Clone, Debug)]
-pub struct Probe {
+pub(crate) struct Probe {
     pub purpose: ProbeKind,
     pub settings: ProbeSettings,
     next: Timestamp,
@@ -191,7 +191,7 @@ pub struct Probe {
 impl Probe {
     /// Creates a probe whose first attempt is due at `now`.
     #[must_use]
-    pub fn new(probe_kind: ProbeKind, settings: ProbeSettings, now: Timestamp) -> Self {
+    pub(crate) fn new(probe_kind: ProbeKind, settings: ProbeSettings, now: Timestamp) -> Self {
         Self {
             purpose: probe_kind,
             settings,
@@ -207,18 +207,18 @@ impl Probe {
 
     /// Returns when to call [`Probe::try_start_attempt`] next, or `None` while an attempt is in flight.
     #[must_use]
-    pub fn next_attempt_time(&self) -> Option<Timestamp> {
+    pub(crate) fn next_attempt_time(&self) -> Option<Timestamp> {
         self.in_flight.is_none().then_some(self.next)
     }
 
     /// Makes the next attempt due immediately. Later periods count from `now`.
-    pub fn trigger_now(&mut self, now: Timestamp) {
+    pub(crate) fn trigger_now(&mut self, now: Timestamp) {
         self.next = now;
     }
 
     /// Skips the probe attempts that came due while no container was running. Postpones the next attempt by a whole
     /// number of probe periods, to `now` or later.
-    pub fn skip_missed_attempts(&mut self, now: Timestamp) {
+    pub(crate) fn skip_missed_attempts(&mut self, now: Timestamp) {
         while self.next < now {
             self.next += self.settings.period;
         }
@@ -226,7 +226,7 @@ impl Probe {
 
     /// Tries to start a probe attempt, and returns whether it started. The attempt must be due and the probe must be
     /// active. For example, a readiness probe is inactive until the startup probe has passed.
-    pub fn try_start_attempt(
+    pub(crate) fn try_start_attempt(
         &mut self,
         target: ProbedContainerState,
         attempt_id: u64,
@@ -256,7 +256,7 @@ impl Probe {
 
     /// Records the result of a probe attempt. Returns `Some(true)` if the probe has just started passing, `Some(false)`
     /// if it has just started failing, and otherwise `None`.
-    pub fn record_result_and_get_changed_verdict(
+    pub(crate) fn record_result_and_get_changed_verdict(
         &mut self,
         attempt_id: u64,
         success: bool,
@@ -281,17 +281,17 @@ impl Probe {
     }
 
     #[must_use]
-    pub fn is_waiting_for(&self, attempt_id: u64) -> bool {
+    pub(crate) fn is_waiting_for(&self, attempt_id: u64) -> bool {
         self.in_flight == Some(attempt_id)
     }
 
     /// Forgets the probe attempt in flight, so that its result is ignored. Used, for example, when the container exits.
-    pub fn abandon_attempt(&mut self) {
+    pub(crate) fn abandon_attempt(&mut self) {
         self.in_flight = None;
     }
 
     #[must_use]
-    pub fn is_passing_for(&self, container: ContainerId) -> bool {
+    pub(crate) fn is_passing_for(&self, container: ContainerId) -> bool {
         self.container == Some(container) && self.verdict == Some(true)
     }
 }

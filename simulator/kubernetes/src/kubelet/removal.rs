@@ -10,7 +10,7 @@ use crate::{
 
 impl Kubelets {
     /// Removes a node's kubelet and everything that ran on the node.
-    pub fn remove_node(
+    pub(crate) fn remove_node(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,

@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodView {
+pub(crate) struct PodView {
     /// The init containers, in spec order.
     pub inits: Vec<ReportedContainerStatus>,
     /// The regular containers, in spec order.
@@ -50,7 +50,7 @@ impl PodView {
 }
 
 #[must_use]
-pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
+pub(crate) fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
     let before = pod.text("/status/phase");
     let phase = match before {
         "Succeeded" | "Failed" => before,

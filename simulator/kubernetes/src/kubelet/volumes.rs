@@ -22,7 +22,7 @@ use crate::{
 /// A failure to mount a volume. Displays as the message of the kubelet's `FailedMount` event.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("MountVolume.SetUp failed for volume \"{volume}\" : {why}")]
-pub struct MountError {
+pub(crate) struct MountError {
     volume: String,
     why: MountFailureCause,
 }
@@ -49,7 +49,7 @@ type FileContents = BTreeMap<String, Vec<u8>>;
 /// # Errors
 ///
 /// Fails on the first volume that cannot be mounted.
-pub fn resolve_volumes(
+pub(crate) fn resolve_volumes(
     api: &ApiServer,
     pod: &Value,
     addresses: &PodAddresses,
@@ -69,7 +69,7 @@ pub fn resolve_volumes(
 /// # Errors
 ///
 /// Fails if a mount is invalid or not modelled.
-pub fn container_mounts(
+pub(crate) fn container_mounts(
     container: &Value,
     volumes: &BTreeMap<String, Volume>,
 ) -> Result<BTreeMap<String, Volume>, String> {
@@ -123,7 +123,7 @@ fn mount_single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content:
 
 /// Whether the mount at `path` receives updates to its volume. A `subPath` mount never does.
 #[must_use]
-pub fn mount_receives_volume_updates(container: &Value, path: &str) -> bool {
+pub(crate) fn mount_receives_volume_updates(container: &Value, path: &str) -> bool {
     container.items("/volumeMounts").iter().any(|mount| {
         mount.text("/mountPath").trim_end_matches('/') == path && mount.text("/subPath").is_empty()
     })

@@ -11,12 +11,12 @@ mod recorded;
 mod structural;
 mod types;
 
-pub use ownership::{
-    ApplyError, Conflict, Manager, ScaleFieldOwnership, TypeMismatch, apply,
-    keep_timestamps_if_unchanged, owns_field, track_update,
+pub(crate) use ownership::{
+    ApplyError, Conflict, Manager, ScaleFieldOwnership, apply, keep_timestamps_if_unchanged,
+    track_update,
 };
-pub use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};
+pub(crate) use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};
 pub(crate) use structural::CelCondition;
-pub use structural::{ErrorKind, FieldError, SchemaError, StructuralSchema};
-pub use types::{Scalar, TypeSchema};
+pub(crate) use structural::{SchemaError, StructuralSchema};
+pub(crate) use types::TypeSchema;
 pub(crate) use types::{builtin_openapi_schemas, referenced_schema_name};

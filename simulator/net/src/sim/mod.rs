@@ -93,7 +93,7 @@ impl fmt::Display for LeakedTasks {
 impl SimNet {
     /// Creates a network. Call [`SimNet::install`] before using it.
     #[must_use]
-    pub fn new(options: SimNetOptions) -> Self {
+    pub(crate) fn new(options: SimNetOptions) -> Self {
         let shared = SimNetState {
             hosts: Hosts::new(host_address_pool(options)),
             tracker: TaskTracker::default(),
@@ -110,7 +110,7 @@ impl SimNet {
     /// Adds hooks to a tokio runtime `builder` to track each task's host. `on_poll` is called before each poll of a
     /// task.
     #[cfg(tokio_unstable)]
-    pub fn add_task_hooks(
+    pub(crate) fn add_task_hooks(
         &self,
         builder: &mut Builder,
         on_poll: impl Fn() + Send + Sync + 'static,
@@ -132,7 +132,7 @@ impl SimNet {
     ///
     /// # Panics
     /// If another simulated network is installed on this thread.
-    pub fn install(&self, random: SmallRng, trace: Trace) {
+    pub(crate) fn install(&self, random: SmallRng, trace: Trace) {
         let links = NetworkLinks::new(self.options.latency, random);
         *self.shared.switch.lock() =
             Some(NetworkSwitch::install_on_current_thread(host_address_pool(self.options), links));
@@ -141,7 +141,7 @@ impl SimNet {
     }
 
     /// Shuts the network down. Call it on the thread that installed it, after dropping the runtime.
-    pub fn uninstall(&self) {
+    pub(crate) fn uninstall(&self) {
         drop(self.shared.switch.lock().take());
     }
 
@@ -174,12 +174,6 @@ impl SimNet {
     #[must_use]
     pub fn total_task_poll_count(&self) -> u64 {
         self.shared.tracker.poll_count()
-    }
-
-    /// Returns the host's TCP connections as (local address, peer address).
-    #[must_use]
-    pub fn connections(&self, host: HostId) -> Vec<(SocketAddr, SocketAddr)> {
-        switch::tcp_connections_of_host(self.shared.hosts.ip(host))
     }
 
     /// Whether the host `from` can get a response from the host `to`. Packets must pass in both directions, and `to`

@@ -17,7 +17,7 @@ const ROOT_USER: &str = "root";
 
 /// The users and roles that currently exist in etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthState {
+pub(crate) struct AuthState {
     pub enabled: bool,
     /// Permissions of the roles that the operator created, by user name.
     pub roles: BTreeMap<String, Permissions>,
@@ -26,7 +26,7 @@ pub struct AuthState {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AuthChanges {
+pub(crate) struct AuthChanges {
     /// The changes, in the order in which to apply them.
     pub changes: Vec<AccessChange>,
     /// Desired user names that already exist in etcd but were not created by the operator.
@@ -35,18 +35,18 @@ pub struct AuthChanges {
 
 /// Returns the user that an operator-managed role belongs to, or `None` for any other role.
 #[must_use]
-pub fn user_of_role(role: &str) -> Option<&str> {
+pub(crate) fn user_of_role(role: &str) -> Option<&str> {
     role.strip_prefix(MANAGED_ROLE_PREFIX)
 }
 
 #[must_use]
-pub fn role_name_for_user(user: &str) -> String {
+pub(crate) fn role_name_for_user(user: &str) -> String {
     [MANAGED_ROLE_PREFIX, user].concat()
 }
 
 /// Returns the permissions that an EtcdUser grants, merging entries for the same keys.
 #[must_use]
-pub fn permissions_from_spec(spec: &EtcdUserSpec) -> Permissions {
+pub(crate) fn permissions_from_spec(spec: &EtcdUserSpec) -> Permissions {
     let mut all = Permissions::new();
     for KeyPermission { key, prefix, access } in &spec.permissions {
         let keys = match (key, prefix) {
@@ -61,7 +61,7 @@ pub fn permissions_from_spec(spec: &EtcdUserSpec) -> Permissions {
 
 /// Describes an EtcdUser's permissions for its status, such as "this user may read the key /flags".
 #[must_use]
-pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
+pub(crate) fn describe_permissions(spec: &EtcdUserSpec) -> String {
     let one = |permission: &KeyPermission| {
         let what = match permission.access {
             Access::Read => "read",
@@ -84,7 +84,7 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
 
 /// Returns warnings for the EtcdUser's status. `version` is the etcd version that a member runs, if known.
 #[must_use]
-pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<String> {
+pub(crate) fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<String> {
     let mut all = Vec::new();
     let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
     let version = version.filter(|_| reads);
@@ -106,7 +106,7 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
 /// Whether the operator must read the roles of `user` from etcd. True for root, the shared client user, users in
 /// `desired`, and users that the operator created earlier.
 #[must_use]
-pub fn should_fetch_user_roles(
+pub(crate) fn should_fetch_user_roles(
     user: &str,
     desired: &BTreeMap<String, Permissions>,
     current: &AuthState,
@@ -126,7 +126,7 @@ pub(super) fn users_to_remove<'a>(
 }
 
 #[must_use]
-pub fn plan_auth_changes(
+pub(crate) fn plan_auth_changes(
     desired: &BTreeMap<String, Permissions>,
     current: &AuthState,
 ) -> AuthChanges {
@@ -153,7 +153,7 @@ pub fn plan_auth_changes(
 }
 
 #[must_use]
-pub fn was_auth_enabled_by_operator(current: &AuthState) -> bool {
+pub(crate) fn was_auth_enabled_by_operator(current: &AuthState) -> bool {
     current.enabled && current.roles.contains_key(SHARED_CLIENT_USER_NAME)
 }
 
@@ -233,7 +233,7 @@ impl AuthChanges {
     }
 }
 
-pub fn desired_permissions<'a>(
+pub(crate) fn desired_permissions<'a>(
     users: impl IntoIterator<Item = &'a EtcdUser>,
 ) -> BTreeMap<String, Permissions> {
     let named = |it: &EtcdUser| Some((it.metadata.name.clone()?, permissions_from_spec(&it.spec)));

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Message for an etcd image that cannot restore backups because it lacks `etcdutl`.
-pub const NO_ETCDUTL_MESSAGE: &str =
+pub(crate) const NO_ETCDUTL_MESSAGE: &str =
     "the image of the members has no etcdutl, which is needed to restore a backup";
 
 /// The observed state of a run-to-completion agent pod, such as a backup or restore pod.
@@ -78,7 +78,7 @@ pub enum AgentState {
 }
 
 #[must_use]
-pub fn agent_pod_view(pod: &Pod) -> AgentPod {
+pub(crate) fn agent_pod_view(pod: &Pod) -> AgentPod {
     AgentPod {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),

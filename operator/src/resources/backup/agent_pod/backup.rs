@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
-pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
+pub(crate) const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 /// The label on a backup pod that names the EtcdCluster being backed up. The usual `app.kubernetes.io/instance` label
 /// cannot always be used, because the members' anti-affinity rules could then match the backup pod.
 pub(crate) const BACKUP_SOURCE_CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
@@ -34,7 +34,7 @@ pub(crate) fn source_cluster_of_backup_pod(pod: &Pod) -> Option<&String> {
     labels.get(BACKUP_SOURCE_CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
 }
 
-pub struct BackupPodInputs<'a> {
+pub(crate) struct BackupPodInputs<'a> {
     /// The operator's image, which contains the backup agent.
     pub image: &'a str,
     /// Extra environment variables for the agent container, not including the backup store's credentials.
@@ -56,18 +56,18 @@ pub struct BackupPodInputs<'a> {
 /// Returns the pod name for a backup attempt: `BACKUP-ATTEMPT-backup`. Without the suffix, the name could equal that of
 /// a member pod (`CLUSTER-ORDINAL`) if a cluster has the same name as the backup.
 #[must_use]
-pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
+pub(crate) fn backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}-backup")
 }
 
 /// Returns the pod name that earlier builds used for a backup attempt.
 #[must_use]
-pub fn legacy_backup_pod_name(backup: &str, attempt: u32) -> String {
+pub(crate) fn legacy_backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}")
 }
 
 #[must_use]
-pub fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_>) -> Value {
+pub(crate) fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_>) -> Value {
     let name = backup.metadata.name.as_deref().unwrap_or_default();
     let cluster = inputs.cluster;
     let time = backup.requested_at().map(|it| it.to_string()).unwrap_or_default();

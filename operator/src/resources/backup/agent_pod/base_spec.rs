@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The name of the init container that copies an existing data directory.
-pub const DATA_DIR_COPY_CONTAINER: &str = "copy";
+pub(crate) const DATA_DIR_COPY_CONTAINER: &str = "copy";
 
 /// The `activeDeadlineSeconds` of agent pods. It is long because uploading gigabytes over a slow link can take hours.
 pub(crate) const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
@@ -34,7 +34,7 @@ const STORE_CA_MOUNT_PATH: &str = "/store";
 
 /// Sets `imagePullPolicy`, if given, on the containers that run the operator's image.
 #[must_use]
-pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
+pub(crate) fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
     for field in ["initContainers", "containers"] {
         let containers = pod["spec"][field].as_array_mut().into_iter().flatten();

@@ -7,16 +7,16 @@ mod backup;
 mod base_spec;
 mod restore;
 
-pub use super::agent_template::{AGENT_CONTAINER, resources_with_room_for_snapshot};
+pub(crate) use super::agent_template::{AGENT_CONTAINER, resources_with_room_for_snapshot};
 pub(crate) use super::agent_template::{
     is_istio_label, never_passing_readiness_gates, pod_without_default_resource_requests,
 };
-pub use backup::{
+pub(crate) use backup::{
     BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
 };
 pub(crate) use backup::{BACKUP_SOURCE_CLUSTER_LABEL, source_cluster_of_backup_pod};
 pub(crate) use base_spec::ACTIVE_DEADLINE_SECONDS;
-pub use base_spec::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
+pub(crate) use base_spec::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
 pub(super) use base_spec::{
     agent_container, agent_labels, base_agent_pod_spec, literal_env_vars,
     probe_for_admission_policies, to_strings,
@@ -24,6 +24,6 @@ pub(super) use base_spec::{
 pub(crate) use restore::{
     ETCDUTL_PATH, PEER_URL_ANNOTATION, was_bootstrap_source_edited, was_bootstrap_version_edited,
 };
-pub use restore::{RESTORE_CONTAINER, restore_pod, restore_pod_name};
+pub(crate) use restore::{RESTORE_CONTAINER, restore_pod, restore_pod_name};
 #[cfg(test)]
 pub(crate) use restore::{RESTORE_SOURCE_ANNOTATION, RESTORE_VERSION_ANNOTATION};

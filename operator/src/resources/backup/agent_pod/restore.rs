@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The name of the container that runs `etcdutl snapshot restore` to create a data directory.
-pub const RESTORE_CONTAINER: &str = "restore";
+pub(crate) const RESTORE_CONTAINER: &str = "restore";
 /// The loopback client port of the restore pod's etcd sidecar, which runs only when restoring from a data directory.
 const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
@@ -85,14 +85,14 @@ fn bootstrap_source_hash(source: &RestoreSource) -> Option<String> {
 }
 
 #[must_use]
-pub fn restore_pod_name(identity: &ClusterIdentity) -> String {
+pub(crate) fn restore_pod_name(identity: &ClusterIdentity) -> String {
     format!("{}-restore", identity.name)
 }
 
 /// Renders the pod that creates the first member's data directory from a backup. The backup agent container downloads
 /// the snapshot. A second container then restores it, using `etcdutl` from the etcd image.
 #[must_use]
-pub fn restore_pod(
+pub(crate) fn restore_pod(
     desired: &Desired,
     image: &str,
     variables: &BTreeMap<String, String>,

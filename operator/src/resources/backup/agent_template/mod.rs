@@ -23,7 +23,7 @@ use crate::{
 type Labels = BTreeMap<String, String>;
 
 /// The name of the agent container, whose termination message carries the result.
-pub const AGENT_CONTAINER: &str = "agent";
+pub(crate) const AGENT_CONTAINER: &str = "agent";
 
 pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
@@ -259,7 +259,7 @@ pub(crate) fn pod_without_default_resource_requests(
 /// Adds nothing if `member_resources` does not mention ephemeral storage, because a new request could exceed a
 /// namespace limit, or be rejected by a node that does not track ephemeral storage.
 #[must_use]
-pub fn resources_with_room_for_snapshot(
+pub(crate) fn resources_with_room_for_snapshot(
     member_resources: &ResourceRequirements,
     snapshot_size: Option<i64>,
 ) -> ResourceRequirements {

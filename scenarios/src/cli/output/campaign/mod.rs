@@ -34,7 +34,7 @@ impl CampaignSummary<'_> {
 
 /// Returns the title of a fuzzing campaign, such as `fuzz seeds 7 to 106, shard 1/8`.
 #[must_use]
-pub fn campaign_name(options: &CampaignOptions) -> String {
+pub(crate) fn campaign_name(options: &CampaignOptions) -> String {
     let last = options.seed_count.map(|count| options.seed.saturating_add(count - 1));
     let last = last.map_or("and up".to_owned(), |last| format!("to {last}"));
     let CampaignOptions { seed, shard, .. } = options;
@@ -43,7 +43,7 @@ pub fn campaign_name(options: &CampaignOptions) -> String {
 
 /// Renders the text report: statistics, then the findings, and the verdict last.
 #[must_use]
-pub fn render_text(campaign: &CampaignSummary<'_>, lists_situations: bool) -> String {
+pub(crate) fn render_text(campaign: &CampaignSummary<'_>, lists_situations: bool) -> String {
     let CampaignSummary { tally, options, .. } = campaign;
     let mut text = String::new();
     let missing = campaign.unreached_coverage_targets();
@@ -101,7 +101,7 @@ pub fn render_text(campaign: &CampaignSummary<'_>, lists_situations: bool) -> St
 
 /// Formats a failed run with the command that reproduces it.
 #[must_use]
-pub fn format_failed_run(found: &FuzzFailure) -> String {
+pub(crate) fn format_failed_run(found: &FuzzFailure) -> String {
     format_failure(&FailureReportEntry::from_fuzz_failure(found))
 }
 
@@ -110,7 +110,7 @@ fn format_failure(failure: &FailureReportEntry) -> String {
 }
 
 #[must_use]
-pub fn render_json(campaign: &CampaignSummary<'_>) -> Value {
+pub(crate) fn render_json(campaign: &CampaignSummary<'_>) -> Value {
     let CampaignSummary { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
     let [rules, actions, waiting_reasons] = tally.coverage.coverage_by_category();
     json!({
@@ -149,7 +149,7 @@ pub fn render_json(campaign: &CampaignSummary<'_>) -> Value {
 /// Renders a JUnit report with one test case for the campaign and one per failure cause. The test cases of known
 /// failures are marked as skipped.
 #[must_use]
-pub fn render_junit(campaign: &CampaignSummary<'_>) -> String {
+pub(crate) fn render_junit(campaign: &CampaignSummary<'_>) -> String {
     let CampaignSummary { known, wall, options, .. } = campaign;
     let mut cases = String::new();
     let mut problems = campaign.campaign_level_errors();

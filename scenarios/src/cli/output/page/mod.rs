@@ -10,7 +10,7 @@ pub(crate) mod assessment;
 mod canvas;
 mod chart;
 mod events;
-pub mod run_log;
+pub(crate) mod run_log;
 pub(crate) mod soak;
 mod writes;
 
@@ -30,7 +30,7 @@ use run_log::RunLog;
 const ZOOMED_CHART_DURATION: Duration = Duration::from_secs(120);
 
 #[must_use]
-pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String {
+pub(crate) fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String {
     let subject = &report.subject;
     let class = if report.verdict == Verdict::Pass { "pass" } else { "fail" };
     let title = format!("{} · seed {}", subject.scenario, subject.seed);

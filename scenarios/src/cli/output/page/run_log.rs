@@ -6,14 +6,14 @@ use std::time::Duration;
 use crate::report::run::{ClusterSnapshot, DiagramMarker, DiagramMarkerKind, RunEvent};
 
 #[derive(Clone, Debug, Default)]
-pub struct RunLog {
+pub(crate) struct RunLog {
     snapshots: Vec<ClusterSnapshot>,
     faults: Vec<FaultSpan>,
     marks: Vec<DiagramMarker>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FaultSpan {
+pub(crate) struct FaultSpan {
     pub from: Duration,
     /// The time at which the fault ended. `None` if it never ended, in which case the chart shows the fault until the
     /// end of the run.
@@ -23,7 +23,7 @@ pub struct FaultSpan {
 }
 
 impl RunLog {
-    pub fn record_event(&mut self, event: &RunEvent) {
+    pub(crate) fn record_event(&mut self, event: &RunEvent) {
         match event {
             RunEvent::Looked(snapshot) => self.record_snapshot(snapshot),
             RunEvent::Marked(mark) => self.record_diagram_marker(mark),
@@ -56,7 +56,7 @@ impl RunLog {
     }
 
     #[must_use]
-    pub fn clipped_to_start_at(&self, from: Duration) -> Self {
+    pub(crate) fn clipped_to_start_at(&self, from: Duration) -> Self {
         let before = self.snapshots.iter().rfind(|it| it.at <= from);
         // Carry over the cluster state, but not the earlier writes.
         let first =
@@ -72,7 +72,7 @@ impl RunLog {
     }
 
     #[must_use]
-    pub fn clipped_to_end_at(&self, end: Duration) -> Self {
+    pub(crate) fn clipped_to_end_at(&self, end: Duration) -> Self {
         let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
         let clip = |bar: FaultSpan| FaultSpan { to: bar.to.filter(|to| *to <= end), ..bar };
         Self {
@@ -84,18 +84,18 @@ impl RunLog {
 
     /// Returns the cluster snapshots in chronological order.
     #[must_use]
-    pub fn snapshots(&self) -> &[ClusterSnapshot] {
+    pub(crate) fn snapshots(&self) -> &[ClusterSnapshot] {
         &self.snapshots
     }
 
     /// Returns the faults, ordered by start time.
     #[must_use]
-    pub fn faults(&self) -> &[FaultSpan] {
+    pub(crate) fn faults(&self) -> &[FaultSpan] {
         &self.faults
     }
 
     #[must_use]
-    pub fn action_and_violation_markers(&self) -> &[DiagramMarker] {
+    pub(crate) fn action_and_violation_markers(&self) -> &[DiagramMarker] {
         &self.marks
     }
 }

@@ -14,7 +14,7 @@ use crate::{
 /// Image of the sidecar that the service mesh injects. The sidecar never exits on its own.
 pub const MESH_IMAGE: &str = "mesh-proxy:v1";
 
-pub const MESH_CONTAINER: &str = "mesh-proxy";
+pub(crate) const MESH_CONTAINER: &str = "mesh-proxy";
 
 /// The label or annotation key with which a pod opts out of sidecar injection. See "Installing the Sidecar" in the
 /// Istio documentation.

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{KindDefinition, age, discovered, workload};
 use crate::{api::Resource, object::Meta};
 
-pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
     columns: &[("Name", 0), ("Controller", 0), ("Revision", 0), ("Age", 0)],
     cells: table_cells,
     ..discovered::APPS_V1_CONTROLLERREVISIONS

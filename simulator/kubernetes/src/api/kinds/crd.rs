@@ -14,21 +14,24 @@ use crate::{
     schema::{SchemaError, StructuralSchema},
 };
 
-pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(&KindDefinition {
-    generation: true,
-    unconditional_update: false,
-    default: set_defaults,
-    prepare_create: |definition| definition["status"] = crd_status::initial_crd_status(definition),
-    validate,
-    validate_update,
-    complete: |definition| {
-        definition["status"]["storedVersions"] = crd_status::stored_versions(definition);
-    },
-    mark: Some(crd_status::mark_terminating),
-    columns: &[("Name", 0), ("Created At", 0)],
-    cells: role::table_cells,
-    ..discovered::APIEXTENSIONS_V1_CUSTOMRESOURCEDEFINITIONS
-});
+pub(crate) static CUSTOM_RESOURCE_DEFINITIONS: Resource =
+    Resource::from_built_in_kind(&KindDefinition {
+        generation: true,
+        unconditional_update: false,
+        default: set_defaults,
+        prepare_create: |definition| {
+            definition["status"] = crd_status::initial_crd_status(definition)
+        },
+        validate,
+        validate_update,
+        complete: |definition| {
+            definition["status"]["storedVersions"] = crd_status::stored_versions(definition);
+        },
+        mark: Some(crd_status::mark_terminating),
+        columns: &[("Name", 0), ("Created At", 0)],
+        cells: role::table_cells,
+        ..discovered::APIEXTENSIONS_V1_CUSTOMRESOURCEDEFINITIONS
+    });
 
 fn set_defaults(definition: &mut Value) {
     let spec = ensure_object(&mut definition["spec"]);

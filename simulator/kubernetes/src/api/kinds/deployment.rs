@@ -12,7 +12,7 @@ use crate::{
     object::Meta,
 };
 
-pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     annotations_raise_generation: true,
     default: set_defaults,
     validate,

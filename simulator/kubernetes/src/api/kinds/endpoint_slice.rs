@@ -14,7 +14,7 @@ use crate::{
     object::Meta,
 };
 
-pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&KindDefinition {
     generation: true,
     default: |slice| {
         for port in array_objects_mut(ensure_object(slice), "ports") {

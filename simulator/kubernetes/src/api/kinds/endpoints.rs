@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{api::Resource, object::Meta};
 
-pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static ENDPOINTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     created_by_update: true,
     deprecation: Some(
         "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",

@@ -11,7 +11,7 @@ use crate::{
     object::Meta,
 };
 
-pub static EVENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static EVENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     default: |event| {
         let empty = json!({
             "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
@@ -37,7 +37,7 @@ pub static EVENTS: Resource = Resource::from_built_in_kind(&KindDefinition {
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
-pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static EVENTS_V1: Resource = Resource::from_built_in_kind(&KindDefinition {
     view: Some(ApiGroupConversion {
         from_stored_form: convert_to_events_v1,
         to_stored_form: |event| {

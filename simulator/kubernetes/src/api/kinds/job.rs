@@ -13,7 +13,7 @@ use crate::{
     selector::selects,
 };
 
-pub static JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static JOBS: Resource = Resource::from_built_in_kind(&KindDefinition {
     orphans_by_default: true,
     orphan_warning: Some(
         "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background \

@@ -8,7 +8,7 @@ use crate::{
     object::Meta,
 };
 
-pub static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static NAMESPACES: Resource = Resource::from_built_in_kind(&KindDefinition {
     undeletable: &["default", "kube-system", "kube-public"],
     check_name: names::check_dns_label,
     default: |namespace| {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{KindDefinition, age, discovered, format_labels, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
-pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&KindDefinition {
     generation: true,
     default: set_defaults,
     columns: &[("Name", 0), ("Pod-Selector", 0), ("Age", 0)],

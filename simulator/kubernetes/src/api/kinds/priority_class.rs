@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{KindDefinition, discovered, ensure_object, set_if_empty};
 use crate::api::{Resource, StatusCause};
 
-pub static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&KindDefinition {
     generation: true,
     default: |class| set_if_empty(ensure_object(class), "preemptionPolicy", "PreemptLowerPriority"),
     validate_update,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{api::Resource, object::Meta};
 
-pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static REPLICA_SETS: Resource = Resource::from_built_in_kind(&KindDefinition {
     default: |set| {
         let spec = ensure_object(&mut set["spec"]);
         set_if_empty(spec, "replicas", 1);

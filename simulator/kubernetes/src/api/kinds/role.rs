@@ -9,9 +9,10 @@ use crate::{
     object::Meta,
 };
 
-pub static ROLES: Resource = Resource::from_built_in_kind(&role_kind(discovered::RBAC_V1_ROLES));
+pub(crate) static ROLES: Resource =
+    Resource::from_built_in_kind(&role_kind(discovered::RBAC_V1_ROLES));
 
-pub static CLUSTER_ROLES: Resource =
+pub(crate) static CLUSTER_ROLES: Resource =
     Resource::from_built_in_kind(&role_kind(discovered::RBAC_V1_CLUSTERROLES));
 
 const fn role_kind(discovered: KindDefinition) -> KindDefinition {

@@ -12,10 +12,10 @@ use crate::{
     object::Meta,
 };
 
-pub static ROLE_BINDINGS: Resource =
+pub(crate) static ROLE_BINDINGS: Resource =
     Resource::from_built_in_kind(&role_binding_kind(discovered::RBAC_V1_ROLEBINDINGS));
 
-pub static CLUSTER_ROLE_BINDINGS: Resource =
+pub(crate) static CLUSTER_ROLE_BINDINGS: Resource =
     Resource::from_built_in_kind(&role_binding_kind(discovered::RBAC_V1_CLUSTERROLEBINDINGS));
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";

@@ -3,7 +3,7 @@
 use super::{KindDefinition, age, array_items, discovered};
 use crate::{api::Resource, object::Meta};
 
-pub static SERVICE_ACCOUNTS: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub(crate) static SERVICE_ACCOUNTS: Resource = Resource::from_built_in_kind(&KindDefinition {
     returns_deleted: true,
     columns: &[("Name", 0), ("Secrets", 0), ("Age", 0)],
     cells: |now, account| {

@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[derive(Clone, Debug)]
-pub struct ObjectChange {
+pub(crate) struct ObjectChange {
     resource: Arc<str>,
     /// The object after the change. For a deletion, its final state.
     pub object: Arc<Value>,
@@ -23,12 +23,12 @@ pub struct ObjectChange {
 
 impl ObjectChange {
     #[must_use]
-    pub fn is_for_resource(&self, resource: &Resource) -> bool {
+    pub(crate) fn is_for_resource(&self, resource: &Resource) -> bool {
         *self.resource == *resource.id
     }
 
     #[must_use]
-    pub fn resource_id(&self) -> &str {
+    pub(crate) fn resource_id(&self) -> &str {
         &self.resource
     }
 }
@@ -38,7 +38,7 @@ impl ApiServer {
     /// every existing object is returned as if it had just been created, except for defaults such as the RBAC roles,
     /// which need no controller.
     #[must_use]
-    pub fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
+    pub(crate) fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
         if let Some(changes) = self.store.changes_since(revision) {
             let changes = changes.map(|change| ObjectChange {
                 resource: Arc::clone(&change.resource),

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -24,21 +23,6 @@ use crate::{
 };
 
 impl ApiServer {
-    /// Deletes a pod unless a PodDisruptionBudget forbids it.
-    ///
-    /// # Errors
-    ///
-    /// Fails with status 429 if the budget allows no disruption. Can also fail for the same reasons as a plain delete.
-    pub fn evict(
-        &mut self,
-        now: Timestamp,
-        actor: &str,
-        (namespace, name): (&str, &str),
-        options: &DeleteOptions,
-    ) -> Result<(), ApiError> {
-        self.evict_pod(&WriteContext::new(now, actor), (namespace, name), options)
-    }
-
     fn evict_pod(
         &mut self,
         writer: &WriteContext,

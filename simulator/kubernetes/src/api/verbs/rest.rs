@@ -35,7 +35,7 @@ pub enum ApiResponse {
 
 impl ApiResponse {
     #[must_use]
-    pub fn code(&self) -> u16 {
+    pub(crate) fn code(&self) -> u16 {
         match self {
             Self::Reply(reply) => reply.code,
             Self::Watch(_) => 200,

@@ -200,12 +200,6 @@ impl Watch {
         }
         self.renderer.render_event(now, "BOOKMARK", &object)
     }
-
-    /// Returns the watched resource, for the simulation trace.
-    #[must_use]
-    pub fn resource(&self) -> &Resource {
-        &self.resource
-    }
 }
 
 pub(super) fn next_bookmark_time(now: Timestamp, deadline: Timestamp) -> Option<Timestamp> {

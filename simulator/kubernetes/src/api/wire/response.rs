@@ -18,12 +18,12 @@ pub struct Reply {
 
 impl Reply {
     #[must_use]
-    pub fn json(code: u16, body: &Value) -> Self {
+    pub(crate) fn json(code: u16, body: &Value) -> Self {
         Self::from_bytes(code, "application/json", encode_json(body))
     }
 
     #[must_use]
-    pub fn text(code: u16, body: impl Into<String>) -> Self {
+    pub(crate) fn text(code: u16, body: impl Into<String>) -> Self {
         Self::from_bytes(code, "text/plain; charset=utf-8", Bytes::from(body.into()))
     }
 

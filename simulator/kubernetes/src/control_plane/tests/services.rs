@@ -9,7 +9,6 @@ use crate::{
     api::resource::{
         ENDPOINT_SLICES, ENDPOINTS, POD_DISRUPTION_BUDGETS, PODS, SERVICES, STATEFUL_SETS,
     },
-    control_plane::pick_service_backend,
     controllers::object::Meta,
     proxy::Route,
 };
@@ -85,7 +84,10 @@ fn a_service_with_an_address_sends_connections_to_ready_pods_in_turn() {
     world.run_millis(300);
     assert_eq!(lookup(&world, "client.default.svc"), [address.to_string()]);
     let mut seen: Vec<String> = (0..4)
-        .map(|_| pick_service_backend(&proxy, address, 80, world.now).unwrap().to_string())
+        .map(|_| match proxy.lock().route(address, 80, world.now) {
+            Route::To(endpoint) => endpoint.to_string(),
+            other => panic!("{other:?}"),
+        })
         .collect();
     seen.sort();
     seen.dedup();

@@ -30,7 +30,7 @@ const ENDPOINTS_MANAGED_BY_LABEL: (&str, &str) =
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
 #[derive(Debug, Default)]
-pub struct EndpointsController;
+pub(crate) struct EndpointsController;
 
 impl Controller for EndpointsController {
     fn name(&self) -> &'static str {

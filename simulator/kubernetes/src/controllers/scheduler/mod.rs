@@ -6,7 +6,7 @@ mod affinity;
 mod fit;
 mod score;
 mod spread;
-pub mod tolerations;
+pub(crate) mod tolerations;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -36,7 +36,7 @@ const MAX_BACKOFF_SECONDS: i64 = 10;
 
 /// The simulated `kube-scheduler`. It counts each pod's failed attempts for backoff.
 #[derive(Debug)]
-pub struct Scheduler {
+pub(crate) struct Scheduler {
     backoffs: BTreeMap<String, (Timestamp, u32)>,
     tie_breaker: SmallRng,
 }

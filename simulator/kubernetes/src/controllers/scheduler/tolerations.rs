@@ -13,7 +13,7 @@ const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 /// The length of time for which a pod tolerates a `NoExecute` taint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TolerationPeriod {
+pub(crate) enum TolerationPeriod {
     /// The pod is evicted immediately.
     Never,
     /// The pod is evicted this many seconds after the taint was added.
@@ -22,7 +22,7 @@ pub enum TolerationPeriod {
 }
 
 #[must_use]
-pub fn no_execute_toleration_period(pod: &Value, taint: &Value) -> TolerationPeriod {
+pub(crate) fn no_execute_toleration_period(pod: &Value, taint: &Value) -> TolerationPeriod {
     use TolerationPeriod::{Forever, Never, Seconds};
     let node_failed = taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
     // Only the first match counts (`GetMatchingTolerations` in Kubernetes).
@@ -41,7 +41,7 @@ pub(super) fn count_discouraging_taints(pod: &Value, node: &Value) -> i64 {
 }
 
 #[must_use]
-pub fn taint_allows_scheduling(pod: &Value, taint: &Value) -> bool {
+pub(crate) fn taint_allows_scheduling(pod: &Value, taint: &Value) -> bool {
     taint["effect"] == "PreferNoSchedule"
         || pod.items("/spec/tolerations").iter().any(|toleration| tolerates(toleration, taint))
 }

@@ -28,7 +28,7 @@ use crate::{
 };
 
 #[derive(Debug, Default)]
-pub struct StatefulSetController;
+pub(crate) struct StatefulSetController;
 
 impl Controller for StatefulSetController {
     fn name(&self) -> &'static str {

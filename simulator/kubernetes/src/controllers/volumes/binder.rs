@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The controller that provisions PersistentVolumes and binds them to PVCs.
-pub struct VolumeBinder {
+pub(crate) struct VolumeBinder {
     provision: DelayRange,
     draw: DelaySampler,
     /// Provisioning operations in progress, by PVC UID.
@@ -52,7 +52,7 @@ fn next_binder_resync_time(now: Timestamp) -> Timestamp {
 
 impl VolumeBinder {
     /// Creates a binder that appends to `deletes` the names of volumes whose data must be deleted.
-    pub fn new(timings: &Timings, deletes: &Arc<Mutex<Vec<String>>>) -> Self {
+    pub(crate) fn new(timings: &Timings, deletes: &Arc<Mutex<Vec<String>>>) -> Self {
         Self {
             provision: timings.provision,
             draw: DelaySampler::new(0x0076_6f6c_756d_6573),

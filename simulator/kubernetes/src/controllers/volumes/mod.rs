@@ -8,4 +8,4 @@
 mod binder;
 mod protection;
 
-pub use self::{binder::VolumeBinder, protection::VolumeProtectionController};
+pub(crate) use self::{binder::VolumeBinder, protection::VolumeProtectionController};

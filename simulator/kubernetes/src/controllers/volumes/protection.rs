@@ -22,7 +22,7 @@ const PVC_FINALIZER: &str = "kubernetes.io/pvc-protection";
 const PV_FINALIZER: &str = "kubernetes.io/pv-protection";
 
 #[derive(Debug, Default)]
-pub struct VolumeProtectionController;
+pub(crate) struct VolumeProtectionController;
 
 impl Controller for VolumeProtectionController {
     fn name(&self) -> &'static str {

@@ -11,7 +11,7 @@ use super::{
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ApplyError {
+pub(crate) enum ApplyError {
     /// The apply would change fields that other managers own. Displays as the `Status` message.
     #[error("{}", conflict_message(.0))]
     Conflicts(Vec<Conflict>),
@@ -24,7 +24,7 @@ pub enum ApplyError {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Conflict {
+pub(crate) struct Conflict {
     /// The other manager as the server prints it, for example
     /// `"kubectl-edit" with subresource "status" using apps/v1`.
     pub manager: String,
@@ -72,7 +72,7 @@ fn conflict_message(conflicts: &[Conflict]) -> String {
 /// The error for an applied configuration that does not match its schema, with one message per violation. To match a
 /// real API server's message, the caller must prepend the object's name and kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TypeMismatch(pub(super) Vec<String>);
+pub(crate) struct TypeMismatch(pub(super) Vec<String>);
 
 impl fmt::Display for TypeMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

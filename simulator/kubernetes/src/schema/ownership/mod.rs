@@ -30,8 +30,8 @@ mod tests;
 use jiff::Timestamp;
 use serde_json::Value;
 
-pub use conflict::{ApplyError, Conflict, TypeMismatch};
-pub use scale::ScaleFieldOwnership;
+pub(crate) use conflict::{ApplyError, Conflict};
+pub(crate) use scale::ScaleFieldOwnership;
 
 use self::{
     field_set::FieldSet,
@@ -41,7 +41,7 @@ use super::types::TypeSchema;
 
 /// The details of a write that `managedFields` records: field manager name, subresource, API version and time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Manager {
+pub(crate) struct Manager {
     /// The request's `fieldManager` parameter, or else the client name from its `User-Agent`.
     pub name: String,
     /// The subresource written to, `""` for the object itself.
@@ -59,7 +59,7 @@ pub struct Manager {
 /// # Errors
 /// If `applied` does not match the schema, or sets `managedFields`. Unless `force` is set, also fails if `applied`
 /// changes a field that another manager owns.
-pub fn apply(
+pub(crate) fn apply(
     live: Option<&Value>,
     applied: &Value,
     manager: &Manager,
@@ -107,7 +107,7 @@ pub fn apply(
 /// Updates `managedFields` for a write that is not a server-side apply: a create, an update or a patch. Returns `new`
 /// with the updated entries. `old` is the object before the write, or `None` for a create.
 #[must_use]
-pub fn track_update(
+pub(crate) fn track_update(
     old: Option<&Value>,
     new: &Value,
     manager: &Manager,
@@ -130,7 +130,7 @@ pub fn track_update(
 
 /// If `new` differs from `live` only in its `managedFields` timestamps, copies the timestamps from `live` into `new`.
 /// The two objects are then equal, so the caller can skip the write.
-pub fn keep_timestamps_if_unchanged(live: &Value, new: &mut Value) {
+pub(crate) fn keep_timestamps_if_unchanged(live: &Value, new: &mut Value) {
     if !compare::equal_except_metadata(live, new) {
         // Fast path: most writes change the content, so the managers need not be decoded.
         return;
@@ -146,13 +146,6 @@ pub fn keep_timestamps_if_unchanged(live: &Value, new: &mut Value) {
     if compare::json_equal(live, &candidate) {
         *new = candidate;
     }
-}
-
-#[must_use]
-pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
-    let path = path::ManagedPath::from_fields(path);
-    let managers = managers::read_managed_fields(object);
-    managers.iter().any(|(id, entry)| id.manager == manager && entry.set.contains(&path.0))
 }
 
 /// Chooses the `managedFields` that an update starts from, before the update's own changes are recorded.

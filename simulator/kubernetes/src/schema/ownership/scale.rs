@@ -20,7 +20,7 @@ const SCALE_REPLICAS_PATH: &[&str] = &["spec", "replicas"];
 
 /// Tracks which managers own an object's replicas field during a write to its `Scale` subresource. The owners are
 /// copied to the `Scale` before the write, and back to the object afterwards.
-pub struct ScaleFieldOwnership<'a> {
+pub(crate) struct ScaleFieldOwnership<'a> {
     known: ManagedFields,
     replicas: &'a [&'a str],
 }
@@ -28,13 +28,13 @@ pub struct ScaleFieldOwnership<'a> {
 impl<'a> ScaleFieldOwnership<'a> {
     /// Reads the `managedFields` of `object`. `replicas_path` locates its replica count, as in `["spec", "replicas"]`.
     #[must_use]
-    pub fn from_object(object: &Value, replicas_path: &'a [&'a str]) -> Self {
+    pub(crate) fn from_object(object: &Value, replicas_path: &'a [&'a str]) -> Self {
         Self { known: managers::read_managed_fields(object), replicas: replicas_path }
     }
 
     /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.
     #[must_use]
-    pub fn copy_field_managers_to_scale(&self, mut scale: Value) -> Value {
+    pub(crate) fn copy_field_managers_to_scale(&self, mut scale: Value) -> Value {
         let path = ManagedPath::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
         let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {
@@ -48,7 +48,12 @@ impl<'a> ScaleFieldOwnership<'a> {
     }
 
     /// Updates the owners of `object`'s replicas field to match `scale`, after a write to the `Scale` subresource.
-    pub fn copy_owners_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
+    pub(crate) fn copy_owners_to_object(
+        self,
+        scale: &Value,
+        api_version: &str,
+        object: &mut Value,
+    ) {
         let owners = managers::read_managed_fields(scale);
         let replicas = FieldSet::from_paths([self.replicas]);
         let mut entries = Vec::new();

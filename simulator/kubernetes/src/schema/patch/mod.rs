@@ -9,11 +9,11 @@ mod strategic;
 use json_patch::{AddOperation, PatchOperation};
 use serde_json::Value;
 
-pub use strategic::strategic_merge_patch;
+pub(crate) use strategic::strategic_merge_patch;
 
 /// A failure to apply a patch. Displays as the real API server's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PatchError {
+pub(crate) enum PatchError {
     /// The patch cannot be decoded (HTTP 400).
     #[error("{0}")]
     Malformed(String),
@@ -75,7 +75,7 @@ fn nesting_depth(value: &Value) -> usize {
 ///
 /// # Errors
 /// When the patch is malformed or one of its operations fails.
-pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
+pub(crate) fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     if !patch.is_array() {
         let why = "error decoding patch: json: cannot unmarshal object into Go value of type \
                    []handlers.jsonPatchOp";
@@ -117,7 +117,7 @@ fn adapt_to_missing_field(object: &Value, operation: PatchOperation) -> Option<P
 }
 
 #[must_use]
-pub fn merge_patch(live: &Value, patch: &Value) -> Value {
+pub(crate) fn merge_patch(live: &Value, patch: &Value) -> Value {
     let mut patched = live.clone();
     json_patch::merge(&mut patched, patch);
     patched

@@ -26,7 +26,7 @@ const DELETE_FROM_LIST_PREFIX: &str = "$deleteFromPrimitiveList/";
 ///
 /// # Errors
 /// When a directive is unknown or the patch's lists do not have their merge keys.
-pub fn strategic_merge_patch(
+pub(crate) fn strategic_merge_patch(
     live: &Value,
     patch: &Value,
     schema: &TypeSchema,

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// The type of a field validation error. [`ErrorKind::reason`] gives its name in a `Status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ErrorKind {
+pub(crate) enum ErrorKind {
     TypeInvalid,
     Invalid,
     Required,
@@ -21,7 +21,7 @@ pub enum ErrorKind {
 impl ErrorKind {
     /// Returns the name of this error kind in an API error response (`details.causes[].reason`).
     #[must_use]
-    pub fn reason(self) -> &'static str {
+    pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::TypeInvalid => "FieldValueTypeInvalid",
             Self::Invalid => "FieldValueInvalid",
@@ -52,7 +52,7 @@ impl ErrorKind {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FieldError {
+pub(crate) struct FieldError {
     /// The field's path, or `<nil>` for the object as a whole.
     pub field: String,
     pub kind: ErrorKind,
@@ -95,7 +95,7 @@ impl FieldError {
 
     /// Returns the error without its field path, as in the `message` of a `Status` cause.
     #[must_use]
-    pub fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         let mut message = self.kind.message_prefix().to_owned();
         if self.kind.message_includes_value() {
             message += &format!(": {}", self.value);

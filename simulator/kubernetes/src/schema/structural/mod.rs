@@ -18,15 +18,15 @@ mod values;
 
 use serde_json::Value;
 
-pub use field_error::{ErrorKind, FieldError};
-pub use parse::SchemaError;
+pub(crate) use field_error::FieldError;
+pub(crate) use parse::SchemaError;
 pub(crate) use rules::CelCondition;
 
 use self::{field_error::FieldPath, schema::Schema};
 
 /// The parsed `openAPIV3Schema` of one CRD version.
 #[derive(Debug)]
-pub struct StructuralSchema {
+pub(crate) struct StructuralSchema {
     root: Schema,
 }
 
@@ -36,18 +36,18 @@ impl StructuralSchema {
     /// # Errors
     ///
     /// Fails if a real API server would reject the schema, or if it uses a feature that is not modelled.
-    pub fn from_crd(open_api_v3_schema: &Value) -> Result<Self, SchemaError> {
+    pub(crate) fn from_crd(open_api_v3_schema: &Value) -> Result<Self, SchemaError> {
         Ok(Self { root: parse::parse_root(open_api_v3_schema)? })
     }
 
     /// Applies defaults, and drops null fields that are not nullable and have no default.
-    pub fn apply_defaults(&self, object: &mut Value) {
+    pub(crate) fn apply_defaults(&self, object: &mut Value) {
         defaults::drop_nulls(object, Some(&self.root));
         defaults::apply_defaults(object, &self.root);
     }
 
     /// Removes unknown fields and returns their paths, as they appear in `unknown field "spec.foo"`.
-    pub fn prune(&self, object: &mut Value) -> Vec<String> {
+    pub(crate) fn prune(&self, object: &mut Value) -> Vec<String> {
         let mut dropped = object_meta::prune_all_metadata(object, &self.root);
         dropped.extend(prune::prune_unknown_fields(object, &self.root));
         dropped
@@ -56,7 +56,7 @@ impl StructuralSchema {
     /// Returns all validation errors of an object. For an update, `old` is the previous version, and existing errors in
     /// unchanged fields are ignored (validation ratcheting).
     #[must_use]
-    pub fn validate(&self, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
+    pub(crate) fn validate(&self, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         let mut errors = values::validate(object, old, &self.root);
         let root = FieldPath::root();
         errors.extend(object_meta::validate_embedded_resources(object, &self.root, &root));

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-pub use error::SchemaError;
+pub(crate) use error::SchemaError;
 
 pub(super) use error::{SchemaPath, SchemaResult};
 

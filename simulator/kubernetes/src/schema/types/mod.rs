@@ -20,7 +20,7 @@ pub(crate) use builtin_schemas::{builtin_openapi_schemas, referenced_schema_name
 
 /// The merge rules for the fields of one Kubernetes kind.
 #[derive(Clone, Debug)]
-pub struct TypeSchema {
+pub(crate) struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
     /// An empty object of this kind: the JSON of its zero-valued Go struct. A client that creates an object owns only
     /// the fields that differ from this baseline. For example, it does not own an empty `spec`.
@@ -32,7 +32,7 @@ pub struct TypeSchema {
 impl TypeSchema {
     /// Returns the schema of a built-in kind, or the fallback schema [`Self::for_unknown_kind`] if the kind is unknown.
     #[must_use]
-    pub fn builtin(group: &str, kind: &str) -> Self {
+    pub(crate) fn builtin(group: &str, kind: &str) -> Self {
         Self::builtin_in_version(format!("{group}/v1").trim_start_matches('/'), kind)
     }
 
@@ -54,13 +54,13 @@ impl TypeSchema {
     }
 
     #[must_use]
-    pub fn from_crd(open_api_v3_schema: &Value) -> Self {
+    pub(crate) fn from_crd(open_api_v3_schema: &Value) -> Self {
         open_api::custom_resource_type_schema(open_api_v3_schema)
     }
 
     /// Returns the fallback schema for an unknown kind: maps are merged field by field, and lists are replaced whole.
     #[must_use]
-    pub fn for_unknown_kind() -> Self {
+    pub(crate) fn for_unknown_kind() -> Self {
         let zero = serde_json::json!({});
         Self { root: TypeNode::schemaless(), zero, status_subresource: false }
     }
@@ -68,7 +68,7 @@ impl TypeSchema {
     /// Sets whether the resource has a `status` subresource. Only schemas built from a CRD need this call, because
     /// built-in schemas already have the right value.
     #[must_use]
-    pub fn with_status_subresource(mut self, enabled: bool) -> Self {
+    pub(crate) fn with_status_subresource(mut self, enabled: bool) -> Self {
         self.status_subresource = enabled;
         self
     }
@@ -107,7 +107,7 @@ pub(super) enum MergeShape {
 
 /// The scalar types that server-side apply distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scalar {
+pub(crate) enum Scalar {
     Boolean,
     Numeric,
     String,

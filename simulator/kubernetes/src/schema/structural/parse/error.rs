@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::schema::structural::field_error::{ErrorKind, FieldError, FieldPath};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SchemaError {
+pub(crate) enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
