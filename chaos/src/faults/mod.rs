@@ -10,6 +10,7 @@
 //! |---|---|
 //! | [`pods`] | pods and their processes: kills, deletions, evictions, data loss |
 //! | [`members`] | running members: pauses, network partitions, slow or full disks |
+//! | [`peer_status`] | the leader's record of which peers are connected |
 //! | [`nodes`] | nodes and zones: power loss, kubelet failure, drain, cordon, replacement |
 //! | [`operator`] | the operator process: kills at a chosen write, pauses, duplicate instances |
 //! | [`api_server`] | the API server: outages, latency, rejected writes, stale reads |
@@ -28,6 +29,7 @@ mod nodes;
 mod older_crd;
 mod operator;
 mod other_build;
+mod peer_status;
 mod pods;
 mod pruning;
 mod repeat;
@@ -114,7 +116,7 @@ const DEFAULT_FAULT_DEFINITION: FaultDefinition = FaultDefinition {
 
 pub fn all_fault_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
     let all = [pods::FAULTS, members::FAULTS, nodes::FAULTS, operator::FAULTS, api_server::FAULTS];
-    all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS]).flatten()
+    all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS, peer_status::FAULTS]).flatten()
 }
 
 fn ready_future(result: WorldResult) -> BoxFuture<'static, WorldResult> {

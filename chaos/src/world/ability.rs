@@ -20,7 +20,7 @@ pub enum Ability {
     StopApiServer,
     FreezeApiServer,
     PauseOperator,
-    /// The operator's calls pass through [`World::wire`](super::World::wire).
+    /// The operator's calls pass through [`World::operator_interceptor`](super::World::operator_interceptor).
     InterceptOperator,
     /// The operator under test is this project's.
     OwnOperator,
@@ -35,6 +35,7 @@ pub enum Ability {
     DamageVolumes,
     /// Disks can be made slow or full.
     ImpairDisks,
+    MarkPeerInactive,
     StopImageRegistry,
     RunBackupPods,
     InterceptBackupPods,
@@ -74,6 +75,7 @@ impl fmt::Display for Ability {
             Self::InspectVolumes => "read volumes",
             Self::DamageVolumes => "damage volumes",
             Self::ImpairDisks => "make a disk slow or full",
+            Self::MarkPeerInactive => "make etcd mark a peer as inactive",
             Self::StopImageRegistry => "stop the image registry",
             Self::RunBackupPods => "run backup and restore pods",
             Self::InterceptBackupPods => "intercept the requests of backup pods",

@@ -172,7 +172,7 @@ pub struct Observed {
     /// adopt or ignore those PVCs, or if this cluster is already bootstrapped.
     pub deleted_cluster: Option<DeletedClusterWithRetainedPvcs>,
     /// The older deleted EtcdClusters that had this cluster's name and left PVCs behind. Excludes the most recently
-    /// deleted one, which is in the `earlier` field.
+    /// deleted one, which is in `deleted_cluster`.
     pub older_deleted_clusters: Vec<DeletedClusterWithRetainedPvcs>,
     /// Whether Velero restored this EtcdCluster, which has no PVCs yet, and the user has not chosen to start without them.
     pub awaits_restored_pvcs: bool,

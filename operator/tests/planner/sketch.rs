@@ -92,7 +92,7 @@ pub fn read(text: &str) -> (Desired, Observed) {
                 observed.external_members.dismissed.extend(names.iter().map(|name| other_id(name)));
             }
             ["unreached", name] => {
-                drop(observed.external_members.unreached.insert(member_id(name)))
+                observed.external_members.unreached.insert(member_id(name));
             }
             ["other", name, role, rest @ ..] => {
                 let leader = leader.unwrap_or_else(|| other_id(name));

@@ -47,7 +47,8 @@ const OF_SIMULATED_KUBERNETES: [Ability; 22] = [
     ZonalVolumes,
     TaintedControlPlane,
 ];
-const OF_SIMULATED_PODS: [Ability; 3] = [DelayPackets, ImpairDisks, RunBackupPods];
+const OF_SIMULATED_PODS: [Ability; 4] =
+    [DelayPackets, ImpairDisks, MarkPeerInactive, RunBackupPods];
 const OF_OWN_OPERATOR: [Ability; 2] = [OwnOperator, RunOtherOperatorVersion];
 
 /// The check of `expect N members for DURATION` that counts the operator's requests.

@@ -83,6 +83,19 @@ impl ProcessHandle {
         true
     }
 
+    /// Makes the leader mark `peer` as inactive, as etcd does when a request to the peer's old address times out after
+    /// the peer has reconnected. Returns `false` if this member is not the leader, or the peer is not active.
+    #[must_use]
+    pub fn mark_peer_inactive(&self, peer: u64) -> bool {
+        let Some(server) = self.server() else { return false };
+        let is_marked =
+            server.with_member_mut(|member, _| member.mark_peer_inactive_if_leader(peer));
+        if is_marked {
+            server.peers().set_connected(peer, false);
+        }
+        is_marked
+    }
+
     /// Whether the database that this member serves has a flipped bit.
     #[must_use]
     pub fn has_bit_flip(&self) -> bool {

@@ -185,6 +185,10 @@ impl Process for EtcdProcess {
         self.0.flip_database_bit()
     }
 
+    fn mark_peer_inactive(&self, peer: u64) -> bool {
+        self.0.mark_peer_inactive(peer)
+    }
+
     fn has_bit_flip(&self) -> bool {
         self.0.has_bit_flip()
     }

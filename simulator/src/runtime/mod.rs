@@ -222,6 +222,14 @@ impl SimRuntime {
         self.try_on_main_container_process(namespace, pod, |process| process.damage_database())
     }
 
+    /// Makes the leader mark the member in the pod with this UID as inactive. Returns whether it did.
+    #[must_use]
+    pub fn mark_inactive_on_leader(&self, pod_uid: &str) -> bool {
+        let Some((_, member)) = self.member_status(pod_uid) else { return false };
+        let inner = self.inner.lock();
+        inner.containers.values().any(|it| it.process.mark_peer_inactive(member.id))
+    }
+
     /// Whether the pod's etcd member serves a database with a flipped bit. The member's volume may be gone by now.
     #[must_use]
     pub fn has_bit_flip(&self, namespace: &str, pod: &str) -> bool {

@@ -53,6 +53,10 @@ pub trait Process: Send {
         false
     }
 
+    fn mark_peer_inactive(&self, _peer: u64) -> bool {
+        false
+    }
+
     fn has_bit_flip(&self) -> bool {
         false
     }

@@ -40,7 +40,7 @@ use crate::{
 pub struct ActionDefinition {
     /// The syntax of the scenario line, with a placeholder for each argument, such as `scale to <size>`.
     pub syntax: &'static str,
-    /// An alternative sentence pattern that also parses. The printer always uses `words`.
+    /// An alternative sentence pattern that also parses. The printer always uses `syntax`.
     pub alternative_syntax: Option<&'static str>,
     /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,

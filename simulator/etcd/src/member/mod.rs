@@ -73,7 +73,8 @@ pub(super) struct Member {
 /// An open connection that delivers a peer's Raft messages. Holds its start time and the peer's etcd version.
 #[derive(Clone, Copy, Debug)]
 struct PeerConnection {
-    since: Duration,
+    /// When the peer became active. `None` if it is marked as inactive although its connection works.
+    since: Option<Duration>,
     version: Version,
 }
 
@@ -337,8 +338,13 @@ impl Member {
 
     pub(super) fn on_peer_connected(&mut self, peer: u64, version: Version, now: Duration) {
         self.ticks.mark_cluster_unstable(now);
-        let since = self.links.get(&peer).map_or(now, |link| link.since);
+        let since = self.links.get(&peer).and_then(|link| link.since).or(Some(now));
         self.links.insert(peer, PeerConnection { since, version });
+    }
+
+    /// Marks `peer` as inactive until it connects again. Returns `false` unless this member leads and is connected.
+    pub(super) fn mark_peer_inactive_if_leader(&mut self, peer: u64) -> bool {
+        self.is_leader() && self.links.get_mut(&peer).and_then(|link| link.since.take()).is_some()
     }
 
     pub(super) fn on_peer_disconnected(&mut self, peer: u64, now: Duration) {

@@ -41,7 +41,7 @@ impl Member {
         if !self.state.members.can_remove_voter(id) {
             return Err(Failure::NotEnoughStarted);
         }
-        if id != self.id && !self.links.contains_key(&id) {
+        if id != self.id && self.active_since(id).is_none() {
             // A disconnected member is not part of the active quorum, so removing it is safe.
             return Ok(());
         }
@@ -78,12 +78,16 @@ impl Member {
     /// Returns the voter to transfer leadership to: the one that has been connected longest.
     pub(crate) fn leader_transfer_target(&self) -> Option<u64> {
         let voters = self.state.members.voters().filter(|voter| voter.id != self.id);
-        let linked = voters.filter_map(|voter| Some((self.links.get(&voter.id)?.since, voter.id)));
+        let linked = voters.filter_map(|voter| Some((self.active_since(voter.id)?, voter.id)));
         linked.min().map(|(_, id)| id)
     }
 
     pub(super) fn is_connected_since(&self, peer: u64, since: Duration) -> bool {
-        self.links.get(&peer).is_some_and(|link| link.since < since)
+        self.active_since(peer).is_some_and(|active| active < since)
+    }
+
+    fn active_since(&self, peer: u64) -> Option<Duration> {
+        self.links.get(&peer)?.since
     }
 
     pub(super) fn is_connected_to_quorum_since(&self, since: Duration) -> bool {
