@@ -63,12 +63,17 @@ pub struct TypographicCharacter {
 /// Names the first such character and its line.
 pub fn check_plain_punctuation(text: &str) -> Result<(), TypographicCharacter> {
     for (line, text) in (1..).zip(text.lines()) {
-        let (mut open_quote, mut previous) = (None, ' ');
+        let (mut open_quote, mut previous, mut escapes_next) = (None, ' ', false);
         for (at, character) in text.char_indices() {
             let before = std::mem::replace(&mut previous, character);
+            let is_escaped = std::mem::take(&mut escapes_next);
             let is_option = || text[at..].chars().nth(1).is_some_and(|it| it.is_ascii_alphabetic());
             let (what, fix) = match character {
-                '"' | '\'' if before != '\\' && open_quote.is_none_or(|it| it == character) => {
+                '\\' if !is_escaped && open_quote != Some('\'') => {
+                    escapes_next = true;
+                    continue;
+                }
+                '"' | '\'' if !is_escaped && open_quote.is_none_or(|it| it == character) => {
                     open_quote = open_quote.xor(Some(character));
                     continue;
                 }

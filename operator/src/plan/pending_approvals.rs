@@ -67,7 +67,7 @@ mod tests {
         for (value, word) in [
             ("c/@2026-12-20T10:03:00+01:00/anyway", "c/@2026-12-20T10:03:00+01:00/anyway"),
             ("c/@2026-12-20 10:03:00 UTC/anyway", "'c/@2026-12-20 10:03:00 UTC/anyway'"),
-            ("c/it's;$HOME", r"'c/it'\''s;$HOME'"),
+            ("c/it's;$HOME", r#""c/it's;"'$HOME'"#),
         ] {
             let approval = Approval { annotation: "key", value: value.to_owned() };
             let command = approval.kubectl_command(&ClusterIdentity::example());

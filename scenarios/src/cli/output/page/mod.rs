@@ -263,6 +263,8 @@ mod tests {
         let silent = "demo-0: running, not responding";
         assert!(open.contains("demo-0: leader") && !open.contains(silent));
         assert!(folded.contains(silent));
+        // The reproduce command is data, which no browser runs.
+        let html = html.replacen("<script type=\"application/json\"", "", 1);
         for word in ["<script", "src=", "href=", "url("] {
             assert!(!html.contains(word), "{word}");
         }
