@@ -89,6 +89,9 @@ pub struct ObservedBackupMetadata {
     pub is_stored: Option<bool>,
 }
 
+/// The settings that a pod copies from the spec, by their path in it, such as `resources.requests.cpu`.
+pub type CopiedSettings = BTreeMap<String, String>;
+
 /// The user-visible spec and status of an EtcdCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedCluster {
@@ -106,6 +109,7 @@ pub struct ObservedCluster {
     /// The desired volume size of each member, as a Kubernetes quantity.
     pub volume_size: Option<String>,
     pub storage_class: Option<String>,
+    pub copied_settings: CopiedSettings,
     pub observed_generation: Option<i64>,
     /// The number of ready members according to the status.
     pub ready: u32,
@@ -168,6 +172,7 @@ pub struct ObservedPod {
     /// The volume size, as a Kubernetes quantity; `None` if it could not be observed.
     pub volume_size: Option<String>,
     pub storage_class: Option<String>,
+    pub copied_settings: CopiedSettings,
     /// Whether the pod's PVC is being deleted, so that its data will be lost with the pod.
     pub volume_going: bool,
     /// Whether any of the pod's containers is running.

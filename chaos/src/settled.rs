@@ -38,6 +38,26 @@ impl Observation {
         Ok(())
     }
 
+    /// Checks that every pod has the resources, node selector and priority class of `cluster`.
+    ///
+    /// # Errors
+    /// Names the first setting that differs.
+    pub fn check_pods_have_copied_settings(&self, cluster: &ObservedCluster) -> Result<(), String> {
+        for pod in &self.pods {
+            for (path, desired) in &cluster.copied_settings {
+                let actual = pod.copied_settings.get(path).map(String::as_str);
+                if !is_same_quantity(actual, Some(desired)) {
+                    let (name, actual) = (&pod.name, actual.unwrap_or("none"));
+                    return Err(format!(
+                        "pod {name} has {path} {actual}, expected {desired}. Every member must \
+                         match the spec"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that every pod has the memory limit and the volume from the spec, and that no PVC is being deleted.
     fn check_pods_match_spec(&self, cluster: &ObservedCluster) -> Result<(), String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
@@ -143,6 +163,19 @@ mod tests {
     fn three_voters_that_agree_are_settled() {
         let list = [voter(1), voter(2), voter(3)];
         assert_eq!(observation_at(1, 10, &list, &[1, 2, 3]).check_converged(3), Ok(()));
+    }
+
+    #[test]
+    fn a_pod_must_have_the_settings_that_it_copies_from_the_spec() {
+        let cpu = |amount: &str| [("resources.requests.cpu".to_owned(), amount.to_owned())].into();
+        let mut observed = observation_at(1, 10, &[voter(1)], &[1]);
+        observed.pods[0].copied_settings = cpu("500m");
+        let check = |amount| {
+            let cluster = ObservedCluster { copied_settings: cpu(amount), ..Default::default() };
+            observed.check_pods_have_copied_settings(&cluster)
+        };
+        assert_eq!(check("0.5"), Ok(()));
+        assert!(check("2").is_err_and(|it| it.contains("requests.cpu 500m, expected 2")));
     }
 
     #[test]

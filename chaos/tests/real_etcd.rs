@@ -81,8 +81,14 @@ impl Connector for Loopback {
 /// Clients at work for a while, from before the server is up.
 async fn traffic(door: &Arc<dyn Connector>, lasting: Duration) -> History {
     let clock = Clock::starting_at("2026-01-01T00:00:00Z".parse().expect("a time"));
-    let rates =
-        TrafficRates { puts: 40, reads: 40, per: Duration::from_secs(1), keys: 10, history: 0 };
+    let rates = TrafficRates {
+        puts: 40,
+        reads: 40,
+        per: Duration::from_secs(1),
+        keys: 10,
+        history: 0,
+        peak_multiplier: 1,
+    };
     let mut traffic = Traffic::start(rates, door, clock, |task| drop(tokio::spawn(task)));
     let began = clock.elapsed();
     while traffic.history().acknowledged_puts().count() < 20 {
@@ -175,8 +181,14 @@ fn the_model_of_shared_keys_matches_real_etcd() {
     run(async {
         let door: Arc<dyn Connector> = Arc::new(Loopback(server.port));
         let clock = Clock::starting_at("2026-01-01T00:00:00Z".parse().expect("a time"));
-        let rates =
-            TrafficRates { puts: 6, reads: 0, per: Duration::from_millis(20), keys: 4, history: 0 };
+        let rates = TrafficRates {
+            puts: 6,
+            reads: 0,
+            per: Duration::from_millis(20),
+            keys: 4,
+            history: 0,
+            peak_multiplier: 1,
+        };
         let mut traffic = Traffic::start(rates, &door, clock, |task| drop(tokio::spawn(task)));
         while traffic.history().summary(clock.elapsed()).shared < 300 {
             assert!(clock.elapsed() < Duration::from_secs(60), "etcd does not answer");

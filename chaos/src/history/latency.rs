@@ -102,7 +102,11 @@ impl Latencies {
     /// Returns the latency at `percentile`, by nearest rank. `None` if that request failed, or if there is none.
     #[must_use]
     pub fn at(&self, percentile: Percentile) -> Option<Duration> {
-        let mut rank = (self.count() * u64::from(percentile.0)).div_ceil(100_000);
+        self.at_rank_among(self.count(), percentile)
+    }
+
+    fn at_rank_among(&self, count: u64, percentile: Percentile) -> Option<Duration> {
+        let mut rank = (count * u64::from(percentile.0)).div_ceil(100_000);
         let (micros, _) = self.answered.iter().find(|(_, count)| {
             rank = rank.saturating_sub(**count);
             rank == 0
@@ -115,23 +119,25 @@ fn as_millis(latency: Duration) -> f64 {
     latency.as_micros() as f64 / 1000.0
 }
 
-/// Formats the percentiles, as in `p50 3 ms, p90 4.2 ms, p99 failed`.
+/// Formats the percentiles of the answered requests, as in `p50 3 ms, p90 4.2 ms, p99 9 ms`. A report counts the others
+/// in its own line.
 impl fmt::Display for Latencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.count() == 0 {
-            return f.write_str("none sent");
+        let describe = |percentile| {
+            let latency = self.at_rank_among(self.count() - self.failed, percentile)?;
+            Some(format!("{percentile} {} ms", as_millis(latency)))
+        };
+        match REPORTED.into_iter().map(describe).collect::<Option<Vec<_>>>() {
+            Some(parts) => f.write_str(&parts.join(", ")),
+            None if self.failed == 0 => f.write_str("none sent"),
+            None => f.write_str("none answered"),
         }
-        let parts = REPORTED.map(|percentile| match self.at(percentile) {
-            Some(latency) => format!("{percentile} {} ms", as_millis(latency)),
-            None => format!("{percentile} failed"),
-        });
-        f.write_str(&parts.join(", "))
     }
 }
 
 impl fmt::Display for ClientLatencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "latency: writes {}; reads {}", self.writes, self.reads)
+        write!(f, "latency of the answered requests: writes {}; reads {}", self.writes, self.reads)
     }
 }
 

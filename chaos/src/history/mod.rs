@@ -9,6 +9,7 @@ pub mod latency;
 pub mod linearizable;
 pub(crate) mod lost_write;
 mod operation;
+mod rate;
 pub mod read_back;
 pub(crate) mod real_time;
 pub(crate) mod revision_continuity;

@@ -4,6 +4,7 @@
 //! Invariant: this module does not reuse the code with which the operator observes the cluster.
 
 pub mod claims;
+mod copied_settings;
 mod member_dialer;
 pub mod pods;
 pub mod status;

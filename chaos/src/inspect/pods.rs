@@ -6,7 +6,7 @@
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod};
 use kube::{Api, Client, api::ListParams};
 
-use super::kubernetes_error;
+use super::{copied_settings, kubernetes_error};
 use crate::{adapter::Adapter, observation::ObservedPod, world::WorldOperationError};
 
 /// A member pod and its IP address, which is `None` if the pod has none or has terminated.
@@ -68,6 +68,7 @@ fn summarize_pod(pod: &Pod, claims: &[PersistentVolumeClaim]) -> PodWithAddress 
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         memory_limit: memory_limit(pod),
         storage_class: claim.and_then(|it| it.spec.as_ref()?.storage_class_name.clone()),
+        copied_settings: pod.spec.as_ref().map(copied_settings::of_pod_spec).unwrap_or_default(),
         volume_size: claim.and_then(volume_size),
         volume_going: mounted.is_some_and(|claim| is_mounted_pvc_deleted(claim, has_started)),
         running,

@@ -4,7 +4,7 @@ use kube::{Api, Client, ResourceExt, api::DynamicObject};
 use operator::cluster::identity::MAINTENANCE_ANNOTATION;
 use serde_json::Value;
 
-use super::{kubernetes_error, third_party};
+use super::{copied_settings, kubernetes_error, third_party};
 use crate::{
     adapter::{Adapter, api_resource_for_cluster_kind},
     observation::{Condition, ObservedCluster},
@@ -76,6 +76,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         memory_limit: optional_string(&spec["resources"]["limits"]["memory"]),
         storage_class: optional_string(&spec["storage"]["storageClassName"]),
         volume_size: optional_string(&spec["storage"]["size"]),
+        copied_settings: copied_settings::of_cluster_spec(spec),
         observed_generation: status["observedGeneration"].as_i64(),
         ready: number(&status["readyReplicas"]),
         phase: string_or_empty(&status["phase"]),

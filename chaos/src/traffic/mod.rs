@@ -59,6 +59,8 @@ pub struct TrafficRates {
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     pub keys: u32,
+    /// The largest factor that [`Traffic::set_rate_multiplier`] will get.
+    pub peak_multiplier: u32,
     /// The ID of the history (the log of client operations). It determines the prefix of the clients' keys.
     ///
     /// Use a new ID when restarting the clients on existing data. Otherwise they would read old values whose writes are
@@ -66,8 +68,30 @@ pub struct TrafficRates {
     pub history: u32,
 }
 
-/// The number of writers, and also of readers. Each has its own connection, so a stuck one does not block the rest.
-const CLIENTS_PER_OPERATION_TYPE: u32 = 4;
+/// The least number of writers, and also of readers. Each has its own connection, so a stuck one does not block the rest.
+const MIN_CLIENTS_PER_OPERATION_TYPE: u32 = 4;
+
+/// The requests per second of one client. It waits for each response, which takes about 10 ms.
+const MAX_RATE_PER_CLIENT: u32 = 40;
+
+impl TrafficRates {
+    /// Returns the highest number of writes or reads per second that the clients must send.
+    #[must_use]
+    pub fn peak_per_second(self, kind: RequestKind) -> u64 {
+        let rate = if kind == RequestKind::Write { self.puts } else { self.reads };
+        let peak = f64::from(rate) * f64::from(self.peak_multiplier) / self.per.as_secs_f64();
+        peak as u64
+    }
+
+    /// Returns the number of writers, and also of readers, that reach the peak rate if there are enough keys.
+    fn clients_per_operation_type(self) -> u32 {
+        let peak =
+            self.peak_per_second(RequestKind::Write).max(self.peak_per_second(RequestKind::Read));
+        let needed = u32::try_from(peak.div_ceil(MAX_RATE_PER_CLIENT.into())).unwrap_or(u32::MAX);
+        // A client with no share of the base rate would send nothing.
+        needed.min(self.puts.max(self.reads)).min(self.keys).max(MIN_CLIENTS_PER_OPERATION_TYPE)
+    }
+}
 
 /// A handle to the running clients. Dropping it does not stop them; [`Traffic::stop`] does.
 pub struct Traffic {
@@ -95,7 +119,7 @@ impl Traffic {
                 drop(alive);
             }));
         };
-        let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
+        let clients = rates.clients_per_operation_type().min(rates.keys.max(1));
         let request_intervals = [rates.puts, rates.reads]
             .map(|rate| operation_interval(rate, rates.per, clients, 0).unwrap_or_default());
         let history = History { began: clock.elapsed(), request_intervals, ..History::default() };
@@ -140,7 +164,7 @@ impl Traffic {
         };
         let started = Instant::now();
         let contenders = (0..SHARED_KEY_CLIENT_COUNT).map(|index| ContendingTrafficClient {
-            connection: Connection::new(2 * CLIENTS_PER_OPERATION_TYPE + index),
+            connection: Connection::new(2 * rates.clients_per_operation_type() + index),
             mix: RequestGenerator::new(index, rates.history),
             started,
             interval,

@@ -95,7 +95,11 @@ impl SavedFailures {
         self.by_seed.len()
     }
 
-    pub(super) fn seeds(&self) -> BTreeSet<u64> {
+    pub(super) fn record_pass(&mut self, seed: u64) {
+        self.by_seed.remove(&seed);
+    }
+
+    pub(super) fn seeds_that_still_fail(&self) -> BTreeSet<u64> {
         self.by_seed.keys().copied().collect()
     }
 

@@ -148,8 +148,8 @@ impl<'a> FuzzCampaign<'a> {
             let is_late = until.is_some_and(|until| real_monotonic_time() >= until);
             is_late || stop_signal::received_stop_signal().is_some()
         };
-        // Skip seeds with a saved file: another build generates a different scenario, whose failure would replace it.
-        let kept = self.saved_failures.seeds();
+        // A seed whose saved file still fails is already in the results.
+        let kept = self.saved_failures.seeds_that_still_fail();
         let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
         let mut handled = Ok(true);
         let ran = pool.run(tasks, is_over, |result| {
@@ -164,6 +164,7 @@ impl<'a> FuzzCampaign<'a> {
     fn handle_result(&mut self, result: WorkerTaskResult) -> CampaignResult<bool> {
         let passed = result.attempt.passed();
         if passed && result.is_remembered {
+            self.saved_failures.record_pass(result.attempt.seed);
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
             self.reporter.note(&format!(
                 "{}: failed in an earlier fuzzing run, but passes now",

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     fuzz::{
         group::group_by_cause,
-        shard::{FuzzShardState, ShardResult, build_id, shard_result_path},
+        shard::{ShardResult, build_id, shard_result_path},
     },
     report::Verdict,
     stop_signal,
@@ -60,6 +60,10 @@ impl FuzzCampaign<'_> {
         if self.took.is_some() && self.has_missed_coverage_target() {
             verdict = verdict.worse(Verdict::Liveness);
         }
+        let is_complete = self.took.is_some() && stop_signal::received_stop_signal().is_none();
+        if is_complete && self.tally.has_decided_nothing() {
+            verdict = verdict.worse(Verdict::Undecided);
+        }
         CampaignSummary {
             tally: &self.tally,
             found: &self.found,
@@ -74,8 +78,7 @@ impl FuzzCampaign<'_> {
 
     fn has_missed_coverage_target(&self) -> bool {
         let is_missed = |times| !self.tally.coverage_targets_with_too_few_hits(times).is_empty();
-        self.state == FuzzShardState::NothingTested
-            || self.options.until_reached.is_some_and(is_missed)
+        self.options.until_reached.is_some_and(is_missed)
             || (self.options.require_coverage && !self.tally.coverage.is_everything_covered())
     }
 }

@@ -8,11 +8,13 @@
 //! | `own_invariants` | the scenario's CEL invariants | runs that have some |
 //! | `histories` | linearizability and watch delivery | runs with traffic |
 //! | `expectations` | conditions and stability | `expect` lines |
+//! | `applied_spec` | whether edits of the spec are in effect | `expect` lines, and the end of a scripted run |
 //! | `retained_volumes` | which volumes may outlive the cluster | `expect` lines |
 //!
 //! `safety` holds the checks of each observation, which `disruptions` and `split_brain` complete first.
 //! `lineage` and `store` identify a cluster's data and its backups for `facts` and `oracles`.
 
+pub(crate) mod applied_spec;
 mod disruptions;
 pub(crate) mod expectations;
 pub(crate) mod facts;

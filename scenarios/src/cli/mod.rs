@@ -47,7 +47,7 @@ Exit codes:
    2  liveness: an expectation was not met in time, or stopped being met
    3  crash: the operator, the test environment or the run ended unexpectedly
    4  nondeterminism: the same seed gave different runs, or --worlds found a divergence
-   5  undecided: nothing failed, but a check could not reach a decision, or the host was overloaded
+   5  undecided: nothing failed, but something was not tested, or the host was overloaded
   64  bad input: the command line or a scenario file is invalid, or names something that is missing
 
 With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to standard error.";

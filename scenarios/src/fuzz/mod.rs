@@ -73,6 +73,9 @@ pub struct FuzzRunResult {
     /// See [`RunOutcome::dead_end`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_end: Option<String>,
+    /// See [`RunOutcome::has_skipped_check`].
+    #[serde(default)]
+    pub has_skipped_check: bool,
     /// The number of write requests that the operator sent during the run.
     pub writes: u64,
     /// The simulated duration of the run, in milliseconds.
@@ -113,6 +116,7 @@ impl FuzzRunResult {
             explanation: explain_failure(&outcome.violations, &outcome.said),
             situations: outcome.situations.clone(),
             dead_end: outcome.dead_end.clone(),
+            has_skipped_check: outcome.has_skipped_check,
             writes,
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),
             object_counts: outcome.object_counts.clone(),
@@ -171,8 +175,12 @@ pub(crate) fn run_scenario_in(
     planted: Option<&'static PlantedBug>,
     on_event: EventSink<'_>,
 ) -> (FuzzRunResult, RunOutcomeWithTrace) {
-    let request =
-        RunRequest { planted, ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
+    let request = RunRequest {
+        planted,
+        ends_when_broken: true,
+        allow_untested: true,
+        ..RunRequest::new(scenario.clone(), seed)
+    };
     let (mut writes, mut steps) = (0, Vec::new());
     let mut context = OperatorActivityLog::for_cluster(&scenario.cluster.name);
     let (mut coverage, mut faults) =

@@ -23,6 +23,9 @@ pub(crate) struct CampaignStats {
     pub known: u64,
     /// The CPU time of the workers for all runs.
     pub cpu_ms: u64,
+    /// The runs in which nothing failed, but that skipped a final expectation. They are not passes.
+    #[serde(default)]
+    pub undecided: u64,
     pub coverage: PlannerCoverage,
     pub landings: FaultCounts,
     /// The total simulated time of all runs, in milliseconds.
@@ -45,6 +48,7 @@ impl CampaignStats {
     pub(crate) fn add_run(&mut self, run: &FuzzRunResult) {
         self.runs += 1;
         self.failed += u64::from(!run.passed());
+        self.undecided += u64::from(run.passed() && run.has_skipped_check);
         self.world_ms += run.world_ms;
         add_counts(&mut self.situations, &run.situations);
         if let Some(dead_end) = &run.dead_end {
@@ -58,12 +62,18 @@ impl CampaignStats {
         self.runs += shard.runs;
         self.failed += shard.failed;
         self.known += shard.known;
+        self.undecided += shard.undecided;
         self.cpu_ms += shard.cpu_ms;
         self.world_ms += shard.world_ms;
         add_counts(&mut self.situations, &shard.situations);
         add_counts(&mut self.dead_ends, &shard.dead_ends);
         self.coverage.add_counts_from(&shard.coverage);
         self.landings += shard.landings;
+    }
+
+    /// Whether no run has passed or failed.
+    pub(crate) fn has_decided_nothing(&self) -> bool {
+        self.runs == self.undecided
     }
 
     pub(crate) fn unexpected_failure_count(&self) -> u64 {

@@ -12,7 +12,7 @@ pub mod log_capture;
 pub(crate) mod panic;
 pub mod reproduce;
 pub mod run;
-mod untested;
+pub(crate) mod untested;
 
 use std::{fmt, time::Duration};
 
@@ -48,13 +48,9 @@ pub enum Verdict {
     Crash,
     /// The same seed gave different runs, or no simulated run had the outcome of a real one.
     Nondeterminism,
-    /// Nothing failed, but a check could not reach a decision.
+    /// Nothing failed, but the run left something untested, or a check could not reach a decision.
     Undecided,
 }
-
-/// Failure reason under `--strict` for a run in which no client write was acknowledged.
-const NO_ACKNOWLEDGED_WRITE_MESSAGE: &str = "no write was acknowledged to the test clients, so \
-    the run could not check for data loss";
 
 /// Exit code for bad input (`EX_USAGE`): the command line or scenario file is invalid, or refers to something that does
 /// not exist.
@@ -192,25 +188,18 @@ impl Report {
         self
     }
 
-    /// Applies `--strict`: fails a passing run if it has an [`UntestedFault`], or if no client write was acknowledged.
+    /// Makes a passing run undecided if it left something untested.
     #[must_use]
-    pub(crate) fn fail_if_anything_untested(mut self) -> Self {
-        let first = self.why_run_is_incompletely_tested().into_iter().next();
-        if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
-            self.verdict = Verdict::Liveness;
-            self.reason = Some(format!(
-                "{reason}. The operator passed every check, but --strict fails a run that leaves \
-                 something untested"
-            ));
+    pub(crate) fn undecided_if_anything_untested(mut self) -> Self {
+        let reason = untested::why_not_a_pass(&self.untested, self.traffic);
+        if self.verdict == Verdict::Pass && reason.is_some() {
+            (self.verdict, self.reason) = (Verdict::Undecided, reason);
         }
         self
     }
 
-    /// Returns one line for each [`UntestedFault`], plus one if clients ran but no write was acknowledged.
     pub(crate) fn why_run_is_incompletely_tested(&self) -> Vec<String> {
-        let no_write = self.traffic.filter(|it| it.acknowledged == 0);
-        let no_write = no_write.map(|_| NO_ACKNOWLEDGED_WRITE_MESSAGE.to_owned());
-        self.untested.iter().map(ToString::to_string).chain(no_write).collect()
+        untested::describe_untested(&self.untested, self.traffic)
     }
 
     /// Returns the lines with the clients' latencies and, in an unscripted run, their outages and losses.

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use chaos::history::{History, HistorySummary, latency::ClientLatencies};
+use chaos::history::{
+    History, HistorySummary,
+    latency::{ClientLatencies, RequestKind},
+};
 
 use super::impact::OutageMeter;
 
@@ -13,6 +16,8 @@ pub(super) struct ClientStatistics {
     /// The part of `latencies` that belongs to the current step. `None` after `finally`.
     step_latencies: Option<ClientLatencies>,
     pub(super) step_began: Duration,
+    peak_write_rate: Option<u64>,
+    peak_read_rate: Option<u64>,
     pub(super) outages: OutageMeter,
     /// Longest gap between acknowledged writes since the last soak report.
     pub(super) longest_stall_ms: u64,
@@ -31,9 +36,21 @@ impl ClientStatistics {
         self.latencies.add_requests(history, Duration::ZERO);
         self.step_latencies.iter_mut().for_each(|it| it.add_requests(history, self.step_began));
         self.outages.add_history(history);
+        self.peak_write_rate = self.peak_rate_with(history, RequestKind::Write);
+        self.peak_read_rate = self.peak_rate_with(history, RequestKind::Read);
         let summary = history.summary(now);
         self.longest_stall_ms = self.longest_stall_ms.max(summary.longest_stall_ms);
         self.summary = self.summary.merge(summary);
+    }
+
+    /// Returns the most requests of this kind in one second of the run, including those in `running`.
+    pub(super) fn peak_rate_with(&self, running: &History, kind: RequestKind) -> Option<u64> {
+        let is_write = kind == RequestKind::Write;
+        running.peak_rate(kind).max(if is_write {
+            self.peak_write_rate
+        } else {
+            self.peak_read_rate
+        })
     }
 
     /// Returns the latencies of the current step, or of the whole run after the last step, including those in `running`.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use chaos::{
     Violation,
-    history::{History, HistoryCheckFindings, HistorySummary, watch_delivery},
+    history::{
+        History, HistoryCheckFindings, HistorySummary, latency::RequestKind, watch_delivery,
+    },
     traffic::{AllowedKeyRemovalMethods, MEMBER_WATCH_RULE, Traffic, TrafficRates, Watcher},
 };
 
@@ -24,6 +26,10 @@ use crate::{
         },
     },
 };
+
+/// Below this many requests per second, a second has too few to count, and only a fault can slow the clients down.
+const MIN_CHECKED_RATE: u64 = 50;
+const MIN_PERCENT_OF_RATE: u64 = 90;
 
 pub(super) struct TestClients<'a> {
     user: &'a User,
@@ -117,14 +123,34 @@ impl<'a> TestClients<'a> {
 
     /// Starts the test clients, if the scenario has traffic. `history` identifies their request log.
     fn start_traffic(&mut self, history: u32) {
-        self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
-            let per = self.rate_period;
-            self.user.start_traffic(TrafficRates { puts, reads, per, keys, history })
-        });
+        self.traffic = self.rates(history).map(|rates| self.user.start_traffic(rates));
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.highest_revision;
             traffic.set_allowed_key_removals(self.removals);
         }
+    }
+
+    fn rates(&self, history: u32) -> Option<TrafficRates> {
+        let scenario::Traffic { puts, reads, keys } = self.scenario.traffic?;
+        let faults = self.scenario.instructions().filter_map(Instruction::scheduled_fault);
+        let multipliers = faults.filter_map(|it| it.fault.client_traffic_multiplier());
+        let (per, peak_multiplier) = (self.rate_period, multipliers.max().unwrap_or(1));
+        Some(TrafficRates { puts, reads, per, keys, peak_multiplier, history })
+    }
+
+    /// Describes each rate of the scenario that the clients have not reached in any second.
+    pub(super) fn missed_rates(&self) -> Vec<String> {
+        let (Some(rates), running) = (self.rates(0), self.clone_history()) else {
+            return Vec::new();
+        };
+        let missed = [RequestKind::Write, RequestKind::Read].into_iter().filter_map(|kind| {
+            let desired = rates.peak_per_second(kind);
+            let reached = self.stats.peak_rate_with(&running, kind)?;
+            let is_missed =
+                desired >= MIN_CHECKED_RATE && reached * 100 < desired * MIN_PERCENT_OF_RATE;
+            is_missed.then(|| format!("at most {reached} of {desired} {kind}s per second"))
+        });
+        missed.collect()
     }
 
     /// Starts the test clients with an empty request log, so that the checks assume nothing about earlier writes.

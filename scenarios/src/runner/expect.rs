@@ -72,6 +72,9 @@ impl ScenarioRun<'_> {
         if *expectation != Expectation::NoViolation {
             self.fault_ledger.mark_all_as_checked();
         }
+        if let Some(observed) = self.last.as_ref().filter(|_| expectation.is_about_trouble()) {
+            self.applied_spec.record_expected_problem(observed);
+        }
         Ok(())
     }
 
@@ -102,10 +105,7 @@ impl ScenarioRun<'_> {
     async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
         use Expectation::*;
         match expectation {
-            Members { count, within } => {
-                let settled = |observed: &Observation| observed.check_converged(*count);
-                self.wait_until_observed(expectation, within.duration(), settled).await
-            }
+            Members { count, within } => self.wait_for_members(expectation, *count, *within).await,
             Stays { count, lasting } => {
                 self.check_cluster_stays_stable(expectation, *count, *lasting).await
             }
@@ -189,6 +189,23 @@ impl ScenarioRun<'_> {
                 Some(left) => self.advance_time(left).await?,
                 None => return Ok(()),
             }
+        }
+    }
+
+    async fn wait_for_members(
+        &mut self,
+        expectation: &Expectation,
+        count: u32,
+        within: Span,
+    ) -> StepResult {
+        let deadline = self.user.elapsed() + within.duration();
+        loop {
+            self.observe_and_check_invariants().await?;
+            let Some(observed) = &self.last else { continue };
+            let met =
+                observed.check_converged(count).and_then(|()| self.applied_spec.check(observed));
+            let Err(missing) = met else { return Ok(()) };
+            self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
     }
 

@@ -35,11 +35,16 @@ use self::{
 };
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
-    checks::{oracles::state::UnscriptedOracleState, safety::SafetyChecks},
+    checks::{
+        applied_spec::AppliedSpecCheck, oracles::state::UnscriptedOracleState, safety::SafetyChecks,
+    },
     client::User,
     report::{
-        ClientImpact, StepReport, TimelineEntrySource, Verdict,
+        ClientImpact, StepReport, TimelineEntrySource, UntestedFault,
+        UntestedFaultReason::{EditRejected, RateNotReached},
+        Verdict,
         run::{DiagramMarkerKind, RunRequest, SoakConfig},
+        untested::why_not_a_pass,
     },
     scenario::{
         Action, Instruction, Scenario, Step, UserAction,
@@ -65,7 +70,11 @@ pub(crate) async fn run_with_soak(
     soak: Option<&SoakConfig>,
     emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
-    let request = RunRequest { soak: soak.cloned(), ..RunRequest::new(scenario.clone(), 0) };
+    let request = RunRequest {
+        soak: soak.cloned(),
+        allow_untested: true,
+        ..RunRequest::new(scenario.clone(), 0)
+    };
     run_requested_scenario(user, &request, emit).await
 }
 
@@ -90,7 +99,12 @@ pub(crate) async fn run_requested_scenario(
         ended = running => ended,
         () = user.sleep_for(longest) => Err(timeout_failure(longest)),
     };
-    run.finish(ended).await
+    let outcome = run.finish(ended).await;
+    let is_strict_pass = outcome.verdict == Verdict::Pass && !request.allow_untested;
+    match why_not_a_pass(&outcome.untested, outcome.traffic).filter(|_| is_strict_pass) {
+        None => outcome,
+        reason => RunOutcome { verdict: Verdict::Undecided, reason, ..outcome },
+    }
 }
 
 /// Returns the time limit for a whole run: twice the sum of the scenario's waits and timeouts, plus 30 minutes.
@@ -113,6 +127,7 @@ struct ScenarioRun<'a> {
     oracles: UnscriptedOracleState,
     faults: FaultSchedule,
     fault_ledger: FaultLedger,
+    applied_spec: AppliedSpecCheck,
     soak: SoakStatistics,
     findings: ThirdPartyOperatorFindings,
     last: Option<Observation>,
@@ -139,6 +154,7 @@ impl<'a> ScenarioRun<'a> {
             oracles: UnscriptedOracleState::default(),
             faults: FaultSchedule::default(),
             fault_ledger: FaultLedger::default(),
+            applied_spec: AppliedSpecCheck::new(user.world.adapter().is_none()),
             soak: SoakStatistics::default(),
             findings: ThirdPartyOperatorFindings::default(),
             last: None,
@@ -277,12 +293,17 @@ impl<'a> ScenarioRun<'a> {
         outages.client_impact(end, &self.oracles, || pods.any(|it| self.user.pod_has_etcd_data(it)))
     }
 
+    fn take_untested_lines(&mut self) -> Vec<UntestedFault> {
+        let edits = self.applied_spec.unexpected_rejections().map(|it| (it, EditRejected));
+        let rates = self.clients.missed_rates().into_iter().map(|it| (it, RateNotReached));
+        let mut untested = self.fault_ledger.take_untested_faults(&self.faults);
+        untested.extend(edits.chain(rates).map(|(fault, why)| UntestedFault { fault, why }));
+        untested
+    }
+
     async fn finish(mut self, run_result: StepResult) -> RunOutcome {
-        let untested = match &run_result {
-            Ok(()) => self.fault_ledger.take_untested_faults(&self.faults),
-            // Report only the failure that ended the run.
-            Err(_) => Vec::new(),
-        };
+        // Report only the failure that ended the run.
+        let untested = if run_result.is_ok() { self.take_untested_lines() } else { Vec::new() };
         let end = self.user.elapsed();
         // A real cluster outlives the run, so remove all faults.
         if let Err(stopped) = self.heal_all_faults().await {
@@ -332,6 +353,7 @@ impl<'a> ScenarioRun<'a> {
             dead_end: self.oracles.dead_end.map(|it| it.to_string()),
             object_counts: self.user.object_create_delete_counts(),
             untested,
+            has_skipped_check: self.oracles.has_skipped_check,
             ignored_lines: Vec::new(),
             etcd_errors: BTreeSet::new(),
             took: self.user.elapsed(),

@@ -36,6 +36,8 @@ impl ScenarioRun<'_> {
         found.extend(self.check_own_invariants(&observed).await?);
         if self.is_unscripted {
             found.extend(self.check_oracles(&observed).await?);
+        } else if !self.is_soak {
+            self.applied_spec.record_any_rejection(&observed);
         }
         violations
             .extend(found.into_iter().filter(|it| self.checks.monitor.record_violation_if_new(it)));

@@ -89,6 +89,18 @@ impl Scenario {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
 
+    pub(crate) fn sets_resource_limits(&self) -> bool {
+        let has_limits = |spec: &serde_json::Value| spec["resources"]["limits"].is_object();
+        let mut actions = self.instructions().filter_map(Instruction::user_action);
+        self.cluster.spec.iter().any(|it| has_limits(it.value()))
+            || actions.any(|it| {
+                let yaml = it.yaml_argument().value();
+                it.matches_definition(&actions::cluster::LIMIT_MEMORY)
+                    || has_limits(yaml)
+                    || has_limits(&yaml["spec"])
+            })
+    }
+
     pub(crate) fn has_fault_with_damage(&self, damage: FaultDamageKind) -> bool {
         let mut faults = self.instructions().filter_map(Instruction::scheduled_fault);
         faults.any(|it| it.fault.definition().damage == Some(damage))

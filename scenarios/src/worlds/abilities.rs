@@ -57,6 +57,9 @@ const IDLE_CHECK: &str = "the operator is idle while the cluster is stable";
 /// Without the volumes, `expect the cluster recovers` assumes that a member that does not answer has no data.
 const RECOVERY_CHECK: &str = "the cluster recovers if a copy of its data is left (in part)";
 
+/// Only a real kubelet throttles or kills a container that exceeds its limits.
+const LIMITS_CHECK: &str = "the members stay within their resource limits";
+
 /// The longest part of a scenario line that a message quotes. A line with YAML can have thousands of characters.
 const MAX_QUOTED_CHARS: usize = 80;
 
@@ -224,6 +227,9 @@ impl WorldAbilities {
         }
         if scenario.unscripted && !self.has(&InspectVolumes) {
             checks.push(RECOVERY_CHECK.to_owned());
+        }
+        if self.has(&ControlKubernetes) && scenario.sets_resource_limits() {
+            checks.push(LIMITS_CHECK.to_owned());
         }
         checks
     }

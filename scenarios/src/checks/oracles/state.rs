@@ -62,6 +62,7 @@ pub(crate) struct UnscriptedOracleState {
     /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
     /// fields from the spec. If so, the runner skips expectations while the cluster does not exist.
     pub(crate) is_creation_rejected: bool,
+    pub(crate) has_skipped_check: bool,
     /// What the user has done to recover the cluster: advised commands, and recreating it.
     pub(crate) manual_steps: Vec<String>,
 }

@@ -50,7 +50,7 @@ pub struct RunArgs {
     /// remaining runs continue.
     #[arg(long, value_name = "DURATION")]
     pub timeout: Option<Span>,
-    /// Print only the overall result, and the runs that failed or that tested nothing (see --strict).
+    /// Print only the overall result, and the runs that did not pass.
     #[arg(long, short, conflicts_with = "json")]
     pub quiet: bool,
     /// Run this version of etcd instead of the one in the file.
@@ -59,9 +59,12 @@ pub struct RunArgs {
     /// For `--world process`: the etcd binary, or a folder with several versions. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// Fail a run that did not test what it should. This applies if a fault never triggered, had zero duration or was
-    /// not followed by a check. It also applies if clients sent traffic but no write was acknowledged.
+    /// Let a run pass although it did not test all that it says. By default, such a run is undecided: for example if a
+    /// fault never triggered, a line was skipped, or no write was acknowledged.
     #[arg(long)]
+    pub allow_untested: bool,
+    /// Report a run that left something untested as undecided. This is the default.
+    #[arg(long, conflicts_with = "allow_untested")]
     pub strict: bool,
     /// Inject this deliberate bug into the operator, to test that it is detected. Overrides the bug that the scenario
     /// file names. `scenarios planted` lists the names.

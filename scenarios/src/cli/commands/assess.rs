@@ -233,8 +233,11 @@ impl Assessor<'_> {
         let (scenario, subject) =
             (self.scenario(manifest, failure, seed)?, self.subject(failure, seed));
         let in_progress = RunInProgress::new(self.options.world, &subject);
-        let request =
-            RunRequest { ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
+        let request = RunRequest {
+            ends_when_broken: true,
+            allow_untested: true,
+            ..RunRequest::new(scenario.clone(), seed)
+        };
         let (mut recording, began) = (RunRecording::default(), real_monotonic_time());
         let ran = catch_panic(|| {
             self.world.run(&request, &mut |event| {

@@ -44,6 +44,7 @@ pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
     let label = match verdict.worse(campaign.verdict) {
         Verdict::Pass if campaign.stopped.is_some() => "STOPPED",
         Verdict::Pass => "PASS",
+        Verdict::Undecided => "UNDECIDED",
         _ => "FAILED",
     };
     let is_too_short = campaign.runs == 0 && campaign.verdict != Verdict::Pass;
@@ -86,7 +87,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> CommandResult<(RunArgs, Fuz
     let shard = options.shard.to_string();
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
     let (junit, html) = (file("scenarios.xml"), file("scenarios.html"));
-    let run = ["run", "--strict", "--shard", &shard, "--junit", &junit, "--html", &html];
+    let run = ["run", "--shard", &shard, "--junit", &junit, "--html", &html];
     let mut run = run.map(str::to_owned).to_vec();
     run.extend([format!("--jobs={}", options.jobs), format!("--timeout={}", options.timeout)]);
     match &options.scenarios[..] {

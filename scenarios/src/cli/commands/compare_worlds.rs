@@ -86,8 +86,11 @@ fn with_staggered_start(scenario: &Scenario, index: u64) -> Scenario {
 }
 
 fn simulate(scenario: &Scenario, seed: u64, planned: &PlannedRun<'_>) -> RunBehavior {
-    let request =
-        RunRequest { planted: planned.planted, ..RunRequest::new(scenario.clone(), seed) };
+    let request = RunRequest {
+        planted: planned.planted,
+        allow_untested: true,
+        ..RunRequest::new(scenario.clone(), seed)
+    };
     let mut behavior = RunBehavior::default();
     let run = || {
         lower_priority_of_thread();

@@ -44,7 +44,7 @@ pub(super) fn run_scenarios(options: &RunArgs) -> CommandResult<Vec<Report>> {
     run_with_regressions(options, &[])
 }
 
-/// Runs the scenarios that `options` names, and then the files `regressions`. `--strict` does not apply to those,
+/// Runs the scenarios that `options` names, and then the files `regressions`. Those run with `--allow-untested`,
 /// because a generated scenario may schedule a fault that never triggers.
 pub(super) fn run_with_regressions(
     options: &RunArgs,
@@ -161,7 +161,7 @@ fn execute_run(
         None => run_once(setup, planned, reporter)?,
     };
     let report = ran.report;
-    let report = if planned.is_strict { report.fail_if_anything_untested() } else { report };
+    let report = if planned.is_strict { report.undecided_if_anything_untested() } else { report };
     // `known to fail` describes the simulated failure, and not a different outcome on real etcd.
     let has_diverged = report.comparison.as_ref().is_some_and(|it| it.divergence.is_some());
     let known = ran.scenario.run_as.known.as_deref().filter(|_| !has_diverged);

@@ -31,7 +31,7 @@ pub(super) fn plan_runs<'a>(
     entries: &'a [NamedScenario],
     are_regressions: bool,
 ) -> CommandResult<Vec<PlannedRun<'a>>> {
-    let (mut runs, is_strict) = (Vec::new(), options.strict && !are_regressions);
+    let (mut runs, is_strict) = (Vec::new(), !options.allow_untested && !are_regressions);
     for entry in entries {
         let first = resolve_seed(options.seed, entry);
         let planted = resolve_planted_bug(options.planted, entry)?;

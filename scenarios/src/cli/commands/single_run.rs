@@ -50,6 +50,8 @@ pub(super) fn run_once(
         keep_histories: options.history.is_some(),
         planted,
         adapter: adapter.clone(),
+        // The report decides, after any comparison of worlds.
+        allow_untested: true,
         ..RunRequest::new(scenario.clone(), seed)
     };
     let (mut recording, mut behavior) = (RunRecording::default(), RunBehavior::default());
@@ -98,8 +100,8 @@ fn build_run_parameters(
     if let Some(bug) = planted {
         option("--planted", bug.name.to_owned());
     }
-    if is_strict {
-        args.push("--strict".to_owned());
+    if !is_strict {
+        args.push("--allow-untested".to_owned());
     }
     // A regression test runs as it is.
     args.extend(options.manifest.to_args().filter(|_| planned.has_manifest));

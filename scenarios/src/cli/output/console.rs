@@ -130,7 +130,8 @@ impl RunReporter for ConsoleReporter {
         let failed = reports
             .iter()
             .filter(|report| report.verdict_ignoring_known_failure() != Verdict::Pass);
-        let count = failed.clone().count();
+        let undecided = failed.clone().filter(|it| it.verdict == Verdict::Undecided).count();
+        let count = failed.clone().count() - undecided;
         self.print_line("");
         for report in failed {
             let RunParameters { scenario, seed, reproduce, .. } = &report.subject;
@@ -146,13 +147,19 @@ impl RunReporter for ConsoleReporter {
         let limits: BTreeSet<String> =
             reports.iter().flat_map(Report::environment_limits).collect();
         limits.iter().for_each(|line| self.print_line(line));
-        let verdict = if count == 0 { self.paint.green("PASS") } else { self.paint.red("FAILED") };
+        let verdict = match count {
+            0 if undecided == 0 => self.paint.green("PASS"),
+            0 => self.paint.red("UNDECIDED"),
+            _ => self.paint.red("FAILED"),
+        };
+        let undecided =
+            if undecided > 0 { format!(", {undecided} undecided") } else { String::new() };
         let known = match reports.iter().filter(|report| report.known.is_some()).count() {
             0 => String::new(),
             known => format!(" unexpectedly, {known} failed as expected (marked `known to fail`)"),
         };
         let runs = format_count(reports.len(), "run");
-        self.print_line(&format!("{verdict}  {runs}, {count} failed{known}"));
+        self.print_line(&format!("{verdict}  {runs}, {count} failed{known}{undecided}"));
     }
 }
 

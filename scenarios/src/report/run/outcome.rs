@@ -43,6 +43,8 @@ pub struct RunOutcome {
     pub object_counts: BTreeMap<String, CreateDeleteCounts>,
     /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
     pub untested: Vec<UntestedFault>,
+    /// Whether an unscripted run skipped one of its final expectations.
+    pub has_skipped_check: bool,
     /// The names of the checks that could not detect a violation in this run's environment.
     pub inactive_checks: Vec<String>,
     /// The header lines that only tune timing, and that the environment did not apply.
@@ -84,6 +86,7 @@ impl RunOutcomeWithTrace {
             dead_end: None,
             object_counts: BTreeMap::new(),
             untested: Vec::new(),
+            has_skipped_check: false,
             inactive_checks: Vec::new(),
             ignored_lines: Vec::new(),
             etcd_errors: BTreeSet::new(),

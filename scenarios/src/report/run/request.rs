@@ -52,6 +52,8 @@ pub struct RunRequest {
     pub adapter: Option<Arc<Adapter>>,
     /// Whether to stop shortly after the first invariant violation, since later steps cannot change the verdict.
     pub ends_when_broken: bool,
+    /// Whether a run may pass although it left something untested. If not, such a run is undecided.
+    pub allow_untested: bool,
 }
 
 impl RunRequest {
@@ -67,6 +69,7 @@ impl RunRequest {
             soak: None,
             adapter: None,
             ends_when_broken: false,
+            allow_untested: false,
         }
     }
 }

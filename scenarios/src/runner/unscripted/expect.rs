@@ -40,12 +40,12 @@ impl ScenarioRun<'_> {
             _ if self.oracles.dead_end.is_some() => {
                 let why = "an earlier check was skipped, so this one cannot run either. For the \
                      cause, see the earlier `skipped` lines";
-                self.record_skipped_line(expectation, why);
+                self.skip_expectation(expectation, why);
                 Ok(())
             }
             _ if self.oracles.is_creation_rejected && self.evidence().is_err() => {
                 let why = "the API server rejected the creation of the cluster";
-                self.record_skipped_line(expectation, why);
+                self.skip_expectation(expectation, why);
                 Ok(())
             }
             Oracle::Recovers => self.check_cluster_recovers(expectation).await,
@@ -57,6 +57,11 @@ impl ScenarioRun<'_> {
             Oracle::EditHasEffect(patch) => self.check_patch_has_effect(expectation, patch).await,
             Oracle::SameAsNew => self.check_objects_match_fresh_cluster(expectation).await,
         }
+    }
+
+    fn skip_expectation(&mut self, expectation: &Expectation, reason: &str) {
+        self.oracles.has_skipped_check = true;
+        self.record_skipped_line(expectation, reason);
     }
 
     async fn poll_until_done(
@@ -75,7 +80,7 @@ impl ScenarioRun<'_> {
                     let since = *dead_end_since.get_or_insert(now);
                     if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
                         let why = format!("{why}. The check counts as untested, not as failed");
-                        self.record_skipped_line(expectation, &why);
+                        self.skip_expectation(expectation, &why);
                         self.oracles.dead_end = Some(kind);
                         return Ok(());
                     }
@@ -123,7 +128,7 @@ impl ScenarioRun<'_> {
         if !INPUT_TABLE.has_simulated_backup_store(&self.oracles.object["spec"]) {
             let why = "spec.backup.store is not set, or names a store that does not exist in the \
                  simulator";
-            self.record_skipped_line(expectation, why);
+            self.skip_expectation(expectation, why);
             return Ok(());
         }
         let name = format!("check-{}", self.user.elapsed().as_millis());

@@ -15,7 +15,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     with_args(
         "expect <size> members|member within <duration>",
         "the cluster has this many healthy voting members, and they agree on the member list. The \
-         EtcdCluster status must match that list",
+         EtcdCluster status must match that list. The whole spec must be in effect, unless the \
+         scenario has expected a problem since its last edit",
         |values| from_count(values, |count, within| Expectation::Members { count, within }),
     ),
     with_args(

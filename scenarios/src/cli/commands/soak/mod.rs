@@ -91,6 +91,7 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let request = RunRequest {
         planted: options.planted,
         soak: Some(soak),
+        allow_untested: true,
         ..RunRequest::new(scenario, seed)
     };
     if options.world != WorldKind::Kube {

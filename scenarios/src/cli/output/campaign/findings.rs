@@ -175,6 +175,8 @@ impl CampaignSummary<'_> {
             shards.map(|it| format!("incomplete results: {it}")).collect();
         if self.tally.runs == 0 && self.options.lasting.is_some() {
             problems.push(NOTHING_TESTED_MESSAGE.to_owned());
+        } else if self.verdict == Verdict::Undecided && self.tally.has_decided_nothing() {
+            problems.push("no run has completed its final checks. Run more seeds".to_owned());
         }
         let sections = self.tally.coverage.coverage_by_category();
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();
@@ -197,6 +199,9 @@ impl CampaignSummary<'_> {
             0 => counts,
             causes => format!("{counts} ({})", format_count(causes, "distinct cause")),
         }];
+        if tally.undecided > 0 {
+            parts.push(format!("{} undecided (a final check was skipped)", tally.undecided));
+        }
         if tally.known > 0 {
             parts.push(format!("{} hit a known bug", format_count(tally.known, "other run")));
         }

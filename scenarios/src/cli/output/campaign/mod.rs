@@ -94,6 +94,7 @@ pub(crate) fn render_text(campaign: &CampaignSummary<'_>, lists_situations: bool
     let verdict = match campaign.verdict {
         Verdict::Pass if campaign.stopped.is_some() => "STOPPED".to_owned(),
         Verdict::Pass => paint.green("PASS"),
+        Verdict::Undecided => paint.red("UNDECIDED"),
         _ => paint.red("FAILED"),
     };
     format!("{text}{verdict}  {}\n", campaign.headline())
@@ -121,6 +122,7 @@ pub(crate) fn render_json(campaign: &CampaignSummary<'_>) -> Value {
         "stopped_by": stopped.map(|it| it.to_string()),
         "shard": options.shard.to_string(),
         "runs": tally.runs,
+        "undecided": tally.undecided,
         "world_days": tally.simulated_days(),
         "wall_s": wall.as_secs_f64(),
         "runs_per_core_minute": campaign.runs_per_core_minute().round(),
@@ -179,11 +181,18 @@ pub(crate) fn render_junit(campaign: &CampaignSummary<'_>) -> String {
              <skipped message=\"{message}\"/>\n    </testcase>\n"
         );
     }
+    let undecided = campaign.tally.undecided;
+    if undecided > 0 {
+        cases += &format!(
+            "    <testcase classname=\"fuzz\" name=\"undecided runs\" time=\"0.000\">\n      \
+             <skipped message=\"{undecided} skipped a final check\"/>\n    </testcase>\n"
+        );
+    }
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" \
          tests=\"{}\" failures=\"{}\" time=\"{took:.3}\">\n{cases}  </testsuite>\n</testsuites>\n",
         escape_markup(&campaign_name(options)),
-        failures.len() + known.len() + 1,
+        failures.len() + known.len() + 1 + usize::from(undecided > 0),
         failures.len() + usize::from(problems.is_some()),
     )
 }
