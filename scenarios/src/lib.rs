@@ -6,6 +6,10 @@
 //! [`fuzz`] (generated scenarios), [`campaign`] and [`cli`]. The checks are in [`checks`], and the
 //! faults in the `chaos` crate.
 
+// First, so that its printing macros apply to every other module.
+#[macro_use]
+mod lost_output;
+
 mod assess;
 pub mod campaign;
 pub mod checks;

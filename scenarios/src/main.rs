@@ -1,11 +1,11 @@
 //! The `scenarios` program. See `scenarios --help`.
 
-use std::{io::Write, process::ExitCode};
+use std::process::ExitCode;
 
 use clap::Parser;
 use scenarios::{
     cli::{Cli, commands},
-    report::{EXIT_BAD_INPUT, Verdict, log_capture},
+    report::{EXIT_BAD_INPUT, log_capture},
 };
 use tracing_subscriber::{EnvFilter, Layer, layer::SubscriberExt, util::SubscriberInitExt};
 
@@ -15,7 +15,6 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     // If this fails, a simulation reports the error when it starts. Other commands do not need it.
     let _ = simulator::determinism::prepare_process();
-    install_stdout_panic_hook();
     operator::manager::broken_pipe::exit_on_broken_pipe();
     init_logging();
     match Cli::try_parse() {
@@ -26,23 +25,6 @@ fn main() -> ExitCode {
             if error.use_stderr() { EXIT_BAD_INPUT.into() } else { ExitCode::SUCCESS }
         }
     }
-}
-
-/// Turns the panic of a failed `println!`, such as on a full disk, into an error message.
-fn install_stdout_panic_hook() {
-    let usual = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        let text = panic.payload().downcast_ref::<String>();
-        match text.and_then(|text| text.strip_prefix("failed printing to stdout: ")) {
-            Some(why) => {
-                let mut errors = std::io::stderr();
-                // Standard error may be unwritable too.
-                let _ = writeln!(errors, "error: failed to write to standard output: {why}");
-                std::process::exit(Verdict::Crash.exit_code().into());
-            }
-            None => usual(panic),
-        }
-    }));
 }
 
 /// Sets up logging. If `RUST_LOG` is set, logs of the operator and libraries go to standard error; simulated runs show

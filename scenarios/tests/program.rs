@@ -30,10 +30,14 @@ impl Folder {
     }
 
     /// `args` are separated by spaces.
-    pub(crate) fn run(&self, args: &str) -> Output {
+    pub(crate) fn command(&self, args: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_scenarios"));
-        let output =
-            command.current_dir(&self.0).args(args.split(' ')).output().expect("it starts");
+        command.current_dir(&self.0).args(args.split(' '));
+        command
+    }
+
+    pub(crate) fn run(&self, args: &str) -> Output {
+        let output = self.command(args).output().expect("it starts");
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let text = format!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
         Output { code: output.status.code(), stdout, text }

@@ -1,4 +1,4 @@
-//! Tests that a killed soak run resumes where it stopped and keeps the violations it found.
+//! Tests that a killed soak run resumes where it stopped, only with its own options and build, and what it reports.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -11,6 +11,8 @@ use clap::Parser;
 use k8s_openapi::api::batch::v1::Job;
 use scenarios::cli::Cli;
 use serde_json::Value;
+
+use crate::program::Folder;
 
 /// A running `scenarios soak` process, which is killed on drop.
 struct SoakProcess {
@@ -88,9 +90,60 @@ fn violation_is_saved_before_it_is_printed_and_survives_resume() {
     let found = SoakProcess::resume(folder.path(), &["--hours=1", "--planted=silence-is-loss"])
         .next_event("violation");
     assert!(["soak-1.scenario", "soak-1.html"].iter().all(|it| folder.path().join(it).exists()));
-    let verdict = SoakProcess::resume(folder.path(), &["--hours=1"]).next_event("verdict");
+    let verdict = SoakProcess::resume(folder.path(), &["--hours=1", "--planted=silence-is-loss"])
+        .next_event("verdict");
+    assert_eq!(verdict["nothing_ran"], true);
     assert_eq!(verdict["verdict"], "safety");
     assert_eq!(verdict["reason"], found["reason"]);
+}
+
+const SHORT_SOAK: &str = "soak --hours 0.01 --per 5s --generator scripted --out . --resume";
+
+#[test]
+fn finished_soak_repeats_its_verdict_only_for_its_own_options_and_build() {
+    let folder = Folder::with(&[]);
+    folder.run(SHORT_SOAK).expect(0, &["longest unbroken run: ", "memory growth was not checked"]);
+    folder.run(&format!("{SHORT_SOAK} --junit j.xml")).expect(0, &["PASS  nothing ran"]);
+    let junit = folder.read("j.xml");
+    assert!(junit.contains("failures=\"0\"") && junit.contains("nothing ran"), "{junit}");
+    folder.run(&format!("{SHORT_SOAK} --planted hot-loop --etcd-version 3.5.26")).expect(
+        64,
+        &[
+            "--planted was not set, and is now hot-loop",
+            "--etcd-version was 3.6.16, and is now 3.5.26",
+        ],
+    );
+    let mut checkpoint: Value = folder.read("reached.json").parse().expect("JSON");
+    checkpoint["identity"]["the build"] = "0.0.1".into();
+    std::fs::write(folder.path("reached.json"), checkpoint.to_string()).expect("written");
+    folder.run(SHORT_SOAK).expect(64, &["the build was 0.0.1, and is now "]);
+    checkpoint.as_object_mut().expect("an object").remove("identity");
+    std::fs::write(folder.path("reached.json"), checkpoint.to_string()).expect("written");
+    folder.run(SHORT_SOAK).expect(64, &["an earlier build started it"]);
+}
+
+#[test]
+fn report_marks_a_resume_and_names_the_episode_of_a_stall() {
+    let folder = Folder::with(&[]);
+    folder
+        .run(&format!("{SHORT_SOAK} --longest-stall 1ms"))
+        .expect(2, &[" in episode 1 of seed 1"]);
+    assert!(folder.read("soak.jsonl").contains("\"what\":\"stall\""));
+    // Turn the failed run into one that was interrupted after 30 of its 36 seconds.
+    let mut checkpoint: Value = folder.read("reached.json").parse().expect("JSON");
+    (checkpoint["failed"], checkpoint["world"]["secs"]) = (Value::Null, 30.into());
+    std::fs::write(folder.path("reached.json"), checkpoint.to_string()).expect("written");
+    let expected = ["resumed after 30s, with a new cluster and seed 2", " in episode 1 of seed 1"];
+    folder.run(&format!("{SHORT_SOAK} --longest-stall 1ms --junit j.xml")).expect(2, &expected);
+    let (page, junit) = (folder.read("soak.html"), folder.read("j.xml"));
+    assert!(
+        page.contains(">resumed</text>") && page.contains("<summary>write stall of "),
+        "{page}"
+    );
+    assert!(
+        junit.contains("<failure message=\"liveness: no write") && junit.contains(expected[0]),
+        "{junit}"
+    );
 }
 
 #[test]

@@ -72,6 +72,9 @@ impl FuzzCampaign<'_> {
             self.save_failing_scenario(answer.attempt.seed, scenario.to_string(), page)?;
             (shrunk.faults, shrunk.lines) = (fault_count(&scenario), instruction_count(&scenario));
             // The final report describes the shrunk file.
+            let file = self.scenario_path(answer.attempt.seed);
+            shrunk.reproduce = self.options.reproduce_command(&file, answer.attempt.seed);
+            shrunk.scenario = file.to_string_lossy().into_owned();
             shrunk.attempt = answer.attempt;
         }
         Ok(shrunk)

@@ -199,6 +199,7 @@ impl<'a> FuzzCampaign<'a> {
         let saved =
             self.saved_failures.scenario_for_seed(seed).filter(|_| result.is_remembered).cloned();
         let is_saved = saved.is_some();
+        let mut written = Ok(());
         let scenario = match saved {
             // Keep the file unchanged, including any manual edits.
             Some(saved) => {
@@ -209,7 +210,8 @@ impl<'a> FuzzCampaign<'a> {
                 let generated = self.generator.generate_scenario(seed);
                 let text =
                     with_failure_header(&generated, &result.attempt, self.options.planted, false);
-                self.save_failing_scenario(seed, text.to_string(), result.page.as_deref())?;
+                written =
+                    self.save_failing_scenario(seed, text.to_string(), result.page.as_deref());
                 generated
             }
         };
@@ -225,7 +227,8 @@ impl<'a> FuzzCampaign<'a> {
             is_saved,
             shrink_skipped: false,
         };
-        self.report_failure(found)
+        // A failure counts even if its file could not be written.
+        written.and(self.report_failure(found))
     }
 
     /// Adds a failure to the reports. Prints it in full unless an earlier failure had the same cause.
@@ -251,12 +254,19 @@ impl<'a> FuzzCampaign<'a> {
         page: Option<&str>,
     ) -> CampaignResult {
         let usual = failure::scenario_path(&self.options.out, seed);
+        // The user may have edited the file while the campaign was running.
+        if self.files.get(&seed).map(fs::read_to_string).and_then(Result::ok).as_ref()
+            != self.texts.get(&seed)
+        {
+            self.files.remove(&seed);
+        }
         let file = self
             .files
             .entry(seed)
             .or_insert_with(|| path_that_avoids_overwriting(&usual, &scenario));
-        save_report(file, &scenario)?;
+        let written = save_report(file, &scenario);
         self.texts.insert(seed, scenario);
+        written?;
         page.map_or(Ok(()), |page| self.write_failure_page(seed, page))
     }
 

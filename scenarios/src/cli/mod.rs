@@ -50,6 +50,8 @@ Exit codes:
    5  undecided: nothing failed, but something was not tested, or the host was overloaded
   64  bad input: the command line or a scenario file is invalid, or names something that is missing
 
+If output cannot be written, a failure keeps its code, and a pass becomes 3 (141 for a closed pipe).
+
 With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to standard error.";
 
 /// The subcommands of `scenarios`.

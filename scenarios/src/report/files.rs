@@ -7,6 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use simulator::checksum::is_unedited;
+
 /// Writes `text` to `path`, creating parent directories. An interrupted write leaves the old contents intact.
 pub(crate) fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -20,6 +22,12 @@ pub(crate) fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes())?;
     file.persist(path)?;
     Ok(())
+}
+
+/// Whether writing to `path` loses nothing of the user's: it is no regular file, or it is empty, or its checksum line
+/// shows that it is as a command generated it.
+pub(crate) fn is_replaceable(path: &Path) -> bool {
+    !path.is_file() || fs::read_to_string(path).is_ok_and(|it| it.is_empty() || is_unedited(&it))
 }
 
 /// Returns a path at which `text` can be saved without overwriting different content. Tries `preferred` first, and then

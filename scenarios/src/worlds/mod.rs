@@ -120,9 +120,8 @@ fn block_on<T>(
 
 fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldSetupError> {
     // Fail early if no cluster is configured or reachable.
-    block_on(async { KubeConnection::open(options).await.map(drop) })?;
-    let commands = host_commands(options)?;
-    let options = kube::connection::with_current_context(options);
+    let options = block_on(async { KubeConnection::open(options).await.map(|it| it.options) })?;
+    let commands = host_commands(&options)?;
     Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options, commands }))
 }
 

@@ -13,6 +13,7 @@ use std::{
 };
 
 use super::kubeconfig::{GENERATED_FILE_HEADER, can_overwrite};
+use crate::checksum::with_checksum_line;
 
 #[derive(Debug, thiserror::Error)]
 #[error("write the hosts file {path}: {source}. Choose another path with --hosts")]
@@ -23,7 +24,7 @@ pub struct HostsFileError {
 
 type DnsRecords = BTreeMap<String, BTreeSet<IpAddr>>;
 
-/// The generated hosts file, which is deleted on drop.
+/// The generated hosts file, which is deleted on drop unless the user has edited it.
 pub(super) struct HostsFile {
     path: PathBuf,
     file: File,
@@ -35,7 +36,8 @@ impl HostsFile {
     pub(super) fn create(path: &Path) -> Result<Self, HostsFileError> {
         let failed = |source| HostsFileError { path: path.to_owned(), source };
         if !can_overwrite(path).map_err(failed)? {
-            let why = "the file exists and was not written by `simulator serve`";
+            let why =
+                "the file exists and was not written by `simulator serve`, or was edited since";
             return Err(failed(io::Error::other(why)));
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
@@ -54,13 +56,20 @@ impl HostsFile {
         }
         let lines = format_hosts_file_lines(&names);
         let text = format!("{GENERATED_FILE_HEADER}\n{}\n{lines}", self.system_hosts);
-        self.overwrite(&text)
+        self.overwrite(&with_checksum_line(&text))
             .map_err(|source| HostsFileError { path: self.path.clone(), source })?;
         self.written = Some(names);
         Ok(())
     }
 
+    fn is_edited(&self) -> bool {
+        self.written.is_some() && can_overwrite(&self.path).is_ok_and(|can| !can)
+    }
+
     fn overwrite(&mut self, text: &str) -> io::Result<()> {
+        if self.is_edited() {
+            return Err(io::Error::other("the file was edited, and an update would undo that"));
+        }
         self.file.rewind()?;
         self.file.write_all(text.as_bytes())?;
         self.file.set_len(text.len() as u64)
@@ -69,7 +78,9 @@ impl HostsFile {
 
 impl Drop for HostsFile {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path);
+        if !self.is_edited() {
+            let _ = fs::remove_file(&self.path);
+        }
     }
 }
 
@@ -103,10 +114,23 @@ mod tests {
         file.update(members(1)).unwrap();
         let text = fs::read_to_string(&path).unwrap();
         let member = "\n127.16.0.0 demo-0.demo.default.svc.cluster.local demo-0.demo.default.svc demo-0.demo.default\n";
-        assert!(text.ends_with(member), "{text}");
+        assert!(text.contains(member), "{text}");
         assert!(!text.contains("demo-1"), "{text}");
         drop(file);
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn an_edited_file_is_neither_updated_nor_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("hosts");
+        let mut file = HostsFile::create(&path).unwrap();
+        file.update(DnsRecords::default()).unwrap();
+        let edited = fs::read_to_string(&path).unwrap() + "127.0.0.2 mine\n";
+        fs::write(&path, &edited).unwrap();
+        file.update([("demo".to_owned(), BTreeSet::new())].into()).unwrap_err();
+        drop(file);
+        assert_eq!(fs::read_to_string(&path).unwrap(), edited);
     }
 
     #[test]

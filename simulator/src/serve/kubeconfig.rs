@@ -1,4 +1,4 @@
-//! Writes the kubeconfig for `simulator serve`. A file that this program did not write is never overwritten or removed.
+//! Writes the kubeconfig for `simulator serve`. A file that the user wrote or edited is never overwritten or removed.
 
 use std::{
     fs,
@@ -12,18 +12,19 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use operator::k8s::shell::quote_for_shell;
 
 use super::tls::GeneratedCertificates;
+use crate::checksum::{is_unedited, with_checksum_line};
 
-/// The first line of every generated file, which marks it as safe to overwrite.
+/// The first line of every generated file.
 pub(super) const GENERATED_FILE_HEADER: &str = "# Written by `simulator serve`.";
 
 const SERVER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 pub enum KubeconfigError {
-    /// The file exists and was not written by the simulator, so it may be a real kubeconfig.
+    /// The file may be a real kubeconfig, or have changes by the user.
     #[error(
-        "write the kubeconfig: {0} exists and was not written by `simulator serve`. Remove the \
-         file, or choose another path with --kubeconfig"
+        "write the kubeconfig: {0} exists and was not written by `simulator serve`, or was \
+         edited since. Remove the file, or choose another path with --kubeconfig"
     )]
     SomebodyElses(PathBuf),
     /// The file could not be read or written.
@@ -31,10 +32,10 @@ pub enum KubeconfigError {
     Write { path: PathBuf, source: io::Error },
 }
 
-/// Whether `path` does not exist or was written by this program.
+/// Whether `path` does not exist or is as this program wrote it.
 pub(super) fn can_overwrite(path: &Path) -> io::Result<bool> {
     match fs::read_to_string(path) {
-        Ok(present) => Ok(present.starts_with(GENERATED_FILE_HEADER)),
+        Ok(present) => Ok(present.starts_with(GENERATED_FILE_HEADER) && is_unedited(&present)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
         Err(error) => Err(error),
     }
@@ -43,7 +44,7 @@ pub(super) fn can_overwrite(path: &Path) -> io::Result<bool> {
 /// Writes a kubeconfig for the API server at `address`, which serves TLS if there are `certificates`.
 ///
 /// # Errors
-/// If the file cannot be written, or exists and was not written by this program.
+/// If the file cannot be written, or exists and is not as this program wrote it.
 pub(super) fn write_kubeconfig(
     path: &Path,
     address: SocketAddr,
@@ -62,7 +63,7 @@ pub(super) fn write_kubeconfig(
 }
 
 pub(crate) fn remove_generated_kubeconfig(path: &Path) {
-    if fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_FILE_HEADER)) {
+    if can_overwrite(path).unwrap_or(false) {
         // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);
     }
@@ -122,7 +123,7 @@ fn render_kubeconfig(address: SocketAddr, certificates: Option<&GeneratedCertifi
             )
         }
     };
-    format!(
+    with_checksum_line(&format!(
         "{GENERATED_FILE_HEADER}
 apiVersion: v1
 kind: Config
@@ -141,7 +142,7 @@ users:
 - name: simulator
   user: {{{user}}}
 "
-    )
+    ))
 }
 
 /// Returns `path` as a word for a shell that may be in another directory.
@@ -176,6 +177,18 @@ mod tests {
         let error = write_kubeconfig(&path, address(), None).unwrap_err();
         fs::remove_file(&path).unwrap();
         assert!(error.to_string().contains("--kubeconfig"), "{error}");
+    }
+
+    #[test]
+    fn an_edited_kubeconfig_is_neither_removed_nor_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("kubeconfig");
+        let generated = TemporaryKubeconfig::create(&path, address()).unwrap();
+        let edited = fs::read_to_string(&path).unwrap().replace("default", "mine");
+        fs::write(&path, &edited).unwrap();
+        drop(generated);
+        write_kubeconfig(&path, address(), None).unwrap_err();
+        assert_eq!(fs::read_to_string(&path).unwrap(), edited);
     }
 
     #[test]

@@ -44,7 +44,8 @@ pub struct AssessArgs {
     /// Also write an HTML report with a timeline of each failure.
     #[arg(long, value_name = "FILE", value_parser = parse_output_path)]
     pub html: Option<PathBuf>,
-    /// Save the worst run of each failure in this directory, as FAILURE.scenario.
+    /// Save the worst run of each failure in this directory, as FAILURE.scenario. If you have edited that file, it is
+    /// kept, and the new one gets a number.
     #[arg(long, value_name = "FOLDER")]
     pub save: Option<PathBuf>,
     /// The test environment. The real ones run in real time, and skip the failures that they cannot inject.

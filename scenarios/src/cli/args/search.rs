@@ -261,7 +261,7 @@ pub struct ShrinkArgs {
     /// The wall-clock limit for shrinking.
     #[arg(long = "for", default_value = "10m", value_name = "DURATION")]
     pub lasting: Span,
-    /// The file for the shrunk scenario. Defaults to standard output.
+    /// The file for the shrunk scenario, which must not be one that you wrote or edited. Defaults to standard output.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }

@@ -80,8 +80,12 @@ pub struct SoakArgs {
     /// in --out.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub html: Option<PathBuf>,
+    /// Also write a JUnit report to this file.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub junit: Option<PathBuf>,
     /// Continue the interrupted soak run saved in --out, if any: start a new cluster with the next seed and run it for
-    /// the remaining time. If the saved run has already failed or finished, only print its result.
+    /// the remaining time. The build and all options that affect the test must be the same. If the saved run has
+    /// already failed or finished, only repeat its verdict.
     #[arg(long, requires = "out")]
     pub resume: bool,
     /// Serve Prometheus metrics at /metrics on this address, such as 127.0.0.1:9090.

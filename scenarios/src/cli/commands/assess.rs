@@ -14,6 +14,7 @@ use super::{
     option_checks::{check_etcd_option, check_kube_options},
     outputs,
     recording::RunRecording,
+    save_scenario_file,
 };
 use crate::{
     assess::{Assessment, Failure, Measurement, Row, candidates},
@@ -21,6 +22,7 @@ use crate::{
         AssessArgs,
         output::{assessment as output, page, progress::ProgressSpinner},
     },
+    lost_output::record_error,
     manifest::{Manifest, printable},
     report::{
         Report, RunParameters, Verdict,
@@ -63,7 +65,7 @@ pub(super) fn assess(options: &AssessArgs) -> CommandResult<Verdict> {
     let (manifest, world) = (&assessor.manifest, options.world.name());
     let assessment =
         Assessment { manifest, world, seeds: options.seeds, rows, required: &options.require };
-    write_results(options, &assessment)?;
+    write_results(options, &assessment);
     let is_unmet = assessment.rows.iter().any(|row| assessment.fails_requirement(row));
     Ok(if is_unmet { Verdict::Liveness } else { Verdict::Pass })
 }
@@ -82,23 +84,28 @@ fn scenario_path(folder: &Path, failure: Failure) -> std::path::PathBuf {
     folder.join(format!("{failure}.scenario"))
 }
 
-fn write_results(options: &AssessArgs, assessment: &Assessment<'_>) -> CommandResult {
+fn write_results(options: &AssessArgs, assessment: &Assessment<'_>) {
     match options.json {
         true => println!("{:#}", output::render_json(assessment)),
         false => println!("{}", output::render_text(assessment)),
     }
     if let Some(path) = &options.junit {
-        outputs::write_output_file("junit", path, &output::render_junit(assessment))?;
+        outputs::write_output_file("junit", path, &output::render_junit(assessment))
+            .unwrap_or_else(record_error);
     }
     if let Some(path) = &options.html {
-        outputs::write_output_file("html", path, &page::assessment::render_html(assessment))?;
+        outputs::write_output_file("html", path, &page::assessment::render_html(assessment))
+            .unwrap_or_else(record_error);
     }
-    assessment.rows.iter().try_for_each(|row| save_scenario(options, row.failure, &row.scenario))
+    assessment.rows.iter().for_each(|row| save_scenario(options, row.failure, &row.scenario));
 }
 
-fn save_scenario(options: &AssessArgs, failure: Failure, scenario: &Scenario) -> CommandResult {
-    let Some(folder) = &options.save else { return Ok(()) };
-    outputs::write_output_file("save", &scenario_path(folder, failure), &scenario.to_string())
+fn save_scenario(options: &AssessArgs, failure: Failure, scenario: &Scenario) {
+    if let Some(folder) = &options.save
+        && let Err(error) = save_scenario_file(&scenario_path(folder, failure), scenario)
+    {
+        record_error(error);
+    }
 }
 
 impl Assessor<'_> {
@@ -169,7 +176,7 @@ impl Assessor<'_> {
     fn keep_if_worst(&self, rows: &mut Vec<Row>, trial: Trial) -> CommandResult {
         let Some(worst) = Measurement::from_report(&trial.report, &self.manifest, trial.failure)
         else {
-            save_scenario(self.options, trial.failure, &trial.scenario)?;
+            save_scenario(self.options, trial.failure, &trial.scenario);
             return Err(unusable_run_error(&trial.report));
         };
         let Trial { failure, scenario, report, recording } = trial;

@@ -27,6 +27,7 @@ use crate::{
         self,
         output::card::{render_html, render_text, summarize_run},
     },
+    lost_output::record_error,
     report::{
         EXIT_BAD_INPUT, Verdict,
         card::{
@@ -195,7 +196,7 @@ async fn execute_runs(
         );
         card.runs.push(scored);
         card.runs.sort_by_key(|run| (run.story.clone(), run.seed));
-        write_html_page(options, cards, left)?;
+        write_html_page(options, cards, left).unwrap_or_else(record_error);
     }
     Ok(())
 }

@@ -17,6 +17,7 @@ use crate::{
         output::{json, summary},
     },
     fuzz::shard::{ScenarioSuiteResult, shard_result_path},
+    lost_output::record_error,
     report::Verdict,
 };
 
@@ -33,9 +34,15 @@ pub(super) fn run_ci(options: &CiArgs) -> CommandResult<Verdict> {
     println!("\nfuzzing for {}:", options.lasting);
     let suite = Some(ScenarioSuiteResult::from_reports(&reports));
     let role = FuzzCampaignMode::Shard { folder: options.out.clone(), suite };
-    let campaign = fuzz::run_campaign(&campaign_options, role)?;
+    let campaign = match fuzz::run_campaign(&campaign_options, role) {
+        Err(error) if verdict != Verdict::Pass => {
+            record_error(error);
+            return Ok(verdict);
+        }
+        ran => ran?,
+    };
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
-    publish_ci_job_summary(&options.out, &page)?;
+    publish_ci_job_summary(&options.out, &page).unwrap_or_else(record_error);
     println!(
         "\nthe reports are in the directory `{}`. Start with summary.md",
         options.out.display()

@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     cli::output::RunReporter,
+    lost_output::record_error,
     report::{
         Verdict, WorldComparison,
         files::path_that_avoids_overwriting,
@@ -52,7 +53,7 @@ pub(super) fn run_and_compare(
     };
     let mut comparison = compare(&ran.behavior, &earlier, &simulated);
     if ran.report.verdict != Verdict::Undecided && !ran.behavior.has_outcome_among(&simulated) {
-        comparison.divergence = Some(save_divergence(setup, planned, &scenario, &comparison)?);
+        comparison.divergence = Some(save_divergence(setup, planned, &scenario, &comparison));
         if ran.report.verdict == Verdict::Pass {
             ran.report.verdict = Verdict::Nondeterminism;
             ran.report.reason = Some("no simulated run had the outcome of the real run".to_owned());
@@ -139,7 +140,7 @@ fn save_divergence(
     planned: &PlannedRun<'_>,
     scenario: &Scenario,
     comparison: &WorldComparison,
-) -> CommandResult<String> {
+) -> String {
     let title = "Its outcome on real etcd differs from every simulated one.".to_owned();
     let story = [title].into_iter().chain(comparison.to_report_lines()).collect();
     let planted = planned.planted.map(|bug| bug.name.to_owned());
@@ -148,8 +149,8 @@ fn save_divergence(
     let name = Path::new(&planned.entry.name).file_stem().unwrap_or_default().to_string_lossy();
     let usual = setup.options.divergences.join(format!("divergence-{name}.scenario"));
     let path = path_that_avoids_overwriting(&usual, &text);
-    save_report(&path, &text)?;
-    Ok(path.display().to_string())
+    save_report(&path, &text).unwrap_or_else(record_error);
+    path.display().to_string()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use crate::{
         output::{campaign as show, summary},
     },
     fuzz::failure::FuzzFailure,
+    lost_output::{is_pipe_closed, record_error},
     report::{Verdict, describe_environment_limits, run::WorldKind},
     stop_signal::{self, StopSignal},
     worlds::prepare_world,
@@ -51,7 +52,10 @@ pub(super) fn run_fuzz(args: &FuzzArgs) -> CommandResult<Verdict> {
         return Ok(Verdict::Pass);
     }
     if args.print {
-        options.shard_seeds().for_each(|seed| print!("{}", generator.generate_scenario(seed)));
+        options
+            .shard_seeds()
+            .take_while(|_| !is_pipe_closed())
+            .for_each(|seed| print!("{}", generator.generate_scenario(seed)));
         return Ok(Verdict::Pass);
     }
     if args.world != WorldKind::Sim {
@@ -103,9 +107,14 @@ pub(super) fn with_campaign(
     let generator = SeededScenarioFactory::new(&options, || args.manifest.load(args.world))?;
     let mut campaign = FuzzCampaign::new(&options, role, &generator, &mut reporter)
         .map_err(|error| CommandError::from(error).reclassify_as_bad_input())?;
-    work(&mut campaign)?;
-    campaign.write_junit_report()?;
-    campaign.save_shard_result()?;
+    match work(&mut campaign) {
+        // The failures that were found before the error still decide the exit code.
+        Err(error) if campaign.summary().verdict != Verdict::Pass => record_error(error),
+        worked => worked?,
+    }
+    for written in [campaign.write_junit_report(), campaign.save_shard_result()] {
+        written.map_err(CommandError::from).unwrap_or_else(record_error);
+    }
     let shown = campaign.summary();
     let inactive_checks = generator.abilities.inactive_checks_of_campaign();
     if args.json {

@@ -1,6 +1,6 @@
 //! The implementation of each subcommand, from its options to its exit code.
 //!
-//! Invariant: invalid input exits with code 64 before anything runs.
+//! Invariants: invalid input exits with code 64 before anything runs. Lost output changes only the exit code of a pass.
 
 mod adapter;
 mod adapter_setup;
@@ -30,20 +30,34 @@ mod soak;
 mod sweep;
 mod timeout;
 
-use std::{fmt::Display, path::Path, process::ExitCode};
+use std::{
+    fmt::Display,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use simulator::checksum::with_checksum_line;
 
 use super::output::color::Colorizer;
 use crate::{
     campaign::CampaignError,
     cli::{Cli, Command},
+    lost_output,
     manifest::ManifestError,
-    report::{EXIT_BAD_INPUT, Verdict, files::write_atomically},
+    report::{
+        EXIT_BAD_INPUT, Verdict,
+        files::{is_replaceable, path_that_avoids_overwriting, write_atomically},
+    },
     scenario::{
+        Scenario,
         library::{self, LoadError, NamedScenario},
         reference,
     },
     stop_signal::StopSignal,
 };
+
+/// The exit code of a process that SIGPIPE has ended.
+const EXIT_CLOSED_PIPE: u8 = 128 + 13;
 
 /// An error that ends a command without a verdict.
 #[derive(Debug, thiserror::Error)]
@@ -119,6 +133,21 @@ fn save_report(path: &Path, text: &str) -> CommandResult {
         .map_err(|why| failed_operation_error(format!("write {}: {why}", path.display())))
 }
 
+/// Saves `scenario` at `preferred`, or beside it if the user wrote or edited that file. Returns the path that it used.
+fn save_scenario_file(preferred: &Path, scenario: &Scenario) -> CommandResult<PathBuf> {
+    let text = with_checksum_line(&scenario.to_string());
+    let path = match is_replaceable(preferred) {
+        true => preferred.to_owned(),
+        false => path_that_avoids_overwriting(preferred, &text),
+    };
+    save_report(&path, &text)?;
+    if path != preferred {
+        let (kept, path) = (preferred.display(), path.display());
+        eprintln!("warning: kept {kept}, which may have your edits. The new scenario is {path}");
+    }
+    Ok(path)
+}
+
 #[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
     Colorizer::set_color_choice(cli.color);
@@ -146,11 +175,14 @@ pub fn execute(cli: Cli) -> ExitCode {
         }
     };
     match result {
+        Ok(Verdict::Pass) if lost_output::has_write_failed() => Verdict::Crash.exit_code().into(),
+        Ok(Verdict::Pass) if lost_output::is_pipe_closed() => EXIT_CLOSED_PIPE.into(),
         Ok(verdict) => verdict.exit_code().into(),
         Err(CommandError::EndedElsewhere(code)) => code,
         Err(failed) => {
             eprintln!("{failed}");
             match failed {
+                _ if lost_output::is_pipe_closed() => EXIT_CLOSED_PIPE.into(),
                 CommandError::BadInput(_) => EXIT_BAD_INPUT.into(),
                 CommandError::StoppedBy(signal) => signal.exit_code().into(),
                 _ => Verdict::Crash.exit_code().into(),

@@ -18,6 +18,7 @@ use crate::{
         RunArgs,
         output::{index, junit},
     },
+    lost_output::record_error,
     report::{Report, RunParameters, Verdict, files::write_atomically},
 };
 
@@ -112,24 +113,27 @@ impl<'a> RunOutputWriter<'a> {
         reports: &[Report],
         trace: &[String],
         page: impl FnOnce(&Report) -> String,
-    ) -> CommandResult {
-        let Some(report) = reports.last() else { return Ok(()) };
+    ) {
+        let Some(report) = reports.last() else { return };
         let has_failed = report.verdict != Verdict::Pass;
         // Later runs must not overwrite the trace of the first failure.
         if let Some(path) = &self.options.trace
             && !self.has_trace_of_a_failure
         {
             self.has_trace_of_a_failure = has_failed;
-            write_output_file("trace", path, &(trace.join("\n") + "\n"))?;
+            write_output_file("trace", path, &(trace.join("\n") + "\n"))
+                .unwrap_or_else(record_error);
         }
         if let Some(path) = &self.options.junit {
-            write_output_file("junit", path, &junit::render_xml(reports))?;
+            write_output_file("junit", path, &junit::render_xml(reports))
+                .unwrap_or_else(record_error);
         }
-        match (&mut self.pages, &self.options.html) {
+        let html = match (&mut self.pages, &self.options.html) {
             (Some(pages), _) => pages.add_run(reports, has_failed.then(|| page(report))),
             (None, Some(path)) => write_output_file("html", path, &page(report)),
             (None, None) => Ok(()),
-        }
+        };
+        html.unwrap_or_else(record_error);
     }
 }
 
@@ -155,7 +159,7 @@ impl MultiRunHtmlOutput {
             format!("{}-{}-{}.html", reports.len(), name.to_string_lossy(), subject.seed)
         });
         if let (Some(name), Some(page)) = (&name, page) {
-            write_output_file("html", &self.folder.join(name), &page)?;
+            write_output_file("html", &self.folder.join(name), &page).unwrap_or_else(record_error);
         }
         self.names.push(name.map(|name| format!("{}{name}", self.link)));
         let names = self.names.iter().map(Option::as_deref);

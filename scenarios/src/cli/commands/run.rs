@@ -17,6 +17,7 @@ use crate::{
         RunArgs,
         output::{RunReporter, SilentReporter, console::ConsoleReporter, corpus, json},
     },
+    lost_output::record_error,
     report::{Report, Verdict, run::WorldKind},
     scenario::library,
     stop_signal::received_stop_signal,
@@ -78,27 +79,30 @@ pub(super) fn run_with_regressions(
     let mut show = choose_reporter(options, runs.len());
     let mut reports = Vec::new();
     let mut keep = |ran: FinishedRun| {
-        outputs.append_client_histories(&ran.report.subject, &ran.histories)?;
+        outputs
+            .append_client_histories(&ran.report.subject, &ran.histories)
+            .unwrap_or_else(record_error);
         reports.push(ran.report);
         let page = |report: &Report| ran.recording.render_page(report, &ran.scenario);
-        outputs.record_run(&reports, &ran.trace, page)
+        outputs.record_run(&reports, &ran.trace, page);
     };
     if options.jobs > 1 && runs.len() > 1 {
         let work = |it: &PlannedRun<'_>| execute_run(&setup, it, &mut SilentReporter);
         jobs::run_parallel_ordered(&runs, options.jobs, work, |ran| {
-            keep(ran.inspect(|ran| show.end(&ran.report))?)
+            ran.inspect(|ran| show.end(&ran.report)).map(&mut keep)
         })?;
     } else {
         // The `kube` world catches stop signals in order to clean up, so they do not end the process.
         runs.iter()
             .take_while(|_| received_stop_signal().is_none())
-            .try_for_each(|planned| keep(execute_run(&setup, planned, &mut *show)?))?;
+            .try_for_each(|planned| execute_run(&setup, planned, &mut *show).map(&mut keep))?;
     }
     show.conclude(&reports);
     if let (Some(path), Some(as_of)) = (&options.page, &options.as_of) {
         let scenarios = runs.iter().map(|planned| &planned.entry.scenario);
         let runs: Vec<_> = reports.iter().zip(scenarios).collect();
-        write_output_file("page", path, &corpus::render_markdown(&runs, as_of))?;
+        write_output_file("page", path, &corpus::render_markdown(&runs, as_of))
+            .unwrap_or_else(record_error);
     }
     Ok(reports)
 }

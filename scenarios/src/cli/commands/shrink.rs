@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{
     CommandResult, bad_input_error,
     run_plan::{resolve_planted_bug, resolve_seed},
-    save_report,
+    save_scenario_file,
 };
 use crate::{
     campaign::{CampaignError, worker_args},
@@ -17,7 +17,7 @@ use crate::{
         run_with_planted_bug,
         timed_shrink::{ShrinkLimits, shrink_with_limits},
     },
-    report::Verdict,
+    report::{Verdict, files::is_replaceable},
     scenario::library,
     stop_signal,
 };
@@ -29,6 +29,7 @@ pub(super) fn run(options: &ShrinkArgs) -> CommandResult<Verdict> {
     let entry = library::find(&options.scenario)?;
     let seed = resolve_seed(options.seed, &entry);
     let planted = resolve_planted_bug(options.planted, &entry)?;
+    check_out_file(options)?;
     let failed = run_with_planted_bug(&entry.scenario, seed, planted);
     if failed.passed() {
         let why = format!("nothing to shrink: {} passes with seed {seed}", entry.name);
@@ -69,7 +70,16 @@ pub(super) fn run(options: &ShrinkArgs) -> CommandResult<Verdict> {
     }
     match &options.out {
         None => print!("{}", smallest.scenario),
-        Some(path) => save_report(path, &smallest.scenario.to_string())?,
+        Some(path) => drop(save_scenario_file(path, &smallest.scenario)?),
     }
     Ok(Verdict::Pass)
+}
+
+fn check_out_file(options: &ShrinkArgs) -> CommandResult {
+    let Some(path) = options.out.as_deref().filter(|it| !is_replaceable(it)) else { return Ok(()) };
+    Err(bad_input_error(format!(
+        "--out {} would overwrite a file that you wrote or edited. Choose another path, or remove \
+         the file",
+        path.display()
+    )))
 }

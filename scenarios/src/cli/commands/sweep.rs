@@ -22,6 +22,7 @@ use crate::{
         output::{format_seconds, progress::ProgressSpinner},
     },
     fuzz::{FuzzRunResult, object_churn, run_fuzz_scenario},
+    lost_output::record_error,
     report::{Verdict, files::path_that_avoids_overwriting, format_count, reproduce},
     scenario::{
         Action, Instruction, Scenario, lexer,
@@ -67,7 +68,7 @@ pub(super) fn run(options: &SweepArgs) -> CommandResult<Verdict> {
             let reason = attempt.reason.as_deref().unwrap_or_default();
             let lines = describe_failure(attempt.verdict(), reason, &more);
             println!("{scheduled}\n  {}", lines.join("\n  "));
-            let command = save_failing_scenario(options, &entry, index, &with_fault)?;
+            let command = save_failing_scenario(options, &entry, index, &with_fault);
             println!("  reproduce: {command}");
         }
         let line = format!("{} of {}, {failed} failed", index + 1, share.len());
@@ -182,16 +183,16 @@ fn save_failing_scenario(
     entry: &NamedScenario,
     index: usize,
     scenario: &Scenario,
-) -> CommandResult<String> {
+) -> String {
     let name = entry.name.rsplit('/').next().unwrap_or_default();
     let name = name.trim_end_matches(".scenario");
     let file = options.out.join(format!("sweep-{name}-{index}.scenario"));
     let text = scenario.to_string();
     let file = path_that_avoids_overwriting(&file, &text);
-    save_report(&file, &text)?;
+    save_report(&file, &text).unwrap_or_else(record_error);
     let seed = options.seed.to_string();
     let words = ["scenarios", "run", &file.to_string_lossy(), "--seed", &seed];
-    Ok(reproduce::join(&words.map(str::to_owned)))
+    reproduce::join(&words.map(str::to_owned))
 }
 
 #[cfg(test)]

@@ -15,6 +15,25 @@ pub(crate) fn render_xml(runs: &[Report]) -> String {
     xml
 }
 
+/// Renders a suite whose only test case is its verdict.
+pub(crate) fn render_single_verdict(
+    name: &str,
+    seconds: f64,
+    failure: Option<&str>,
+    output: &str,
+) -> String {
+    let mut case = String::new();
+    write_test_case(&mut case, name, "verdict", seconds, failure);
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" \
+         tests=\"1\" failures=\"{}\" time=\"{seconds:.3}\">\n{case}    \
+         <system-out>{}</system-out>\n  </testsuite>\n</testsuites>\n",
+        escape_markup(name),
+        u8::from(failure.is_some()),
+        escape_markup(output),
+    )
+}
+
 fn write_test_suite(xml: &mut String, run: &Report) {
     let subject = &run.subject;
     let RunParameters { scenario, world, seed, etcd_version, .. } = subject;

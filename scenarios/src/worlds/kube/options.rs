@@ -16,7 +16,8 @@ pub struct KubeOptions {
     /// Path of the kubeconfig. Defaults to KUBECONFIG, then ~/.kube/config.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// The kubeconfig context to use. Defaults to the current context.
+    /// The kubeconfig context to use. Required unless the current context is a local Kind cluster or simulator,
+    /// or this program runs in a pod without a kubeconfig.
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
     /// Run in this existing namespace. By default, a temporary namespace is created and deleted after the run.
@@ -30,6 +31,10 @@ pub struct KubeOptions {
     /// command that starts the operator, and also pass --adapter.
     #[arg(long, value_name = "deployed|in-process|PATH|COMMAND", default_value_t)]
     pub operator: OperatorChoice,
+    /// The Deployment of the operator under test. Needed only if the cluster has several, or one that was not made
+    /// from this project's manifests or chart.
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse_deployment)]
+    pub deployment: Option<(String, String)>,
     /// The etcd image repository, without a tag, to use instead of the default. The tag is `v` followed by the version.
     #[arg(long, value_name = "REPOSITORY")]
     pub image: Option<String>,
@@ -39,6 +44,14 @@ pub struct KubeOptions {
     /// How to connect to pods from this machine.
     #[arg(long, value_enum, default_value_t)]
     pub reach: PodConnectionMode,
+}
+
+fn parse_deployment(text: &str) -> Result<(String, String), &'static str> {
+    let parts =
+        text.split_once('/').filter(|(namespace, name)| !namespace.is_empty() && !name.is_empty());
+    let (namespace, name) =
+        parts.ok_or("write NAMESPACE/NAME, such as etcd-operator-system/etcd-operator")?;
+    Ok((namespace.to_owned(), name.to_owned()))
 }
 
 /// The value of `--operator`: which operator the run tests.
@@ -101,6 +114,10 @@ impl KubeOptions {
             ("--context", self.context.clone()),
             ("--namespace", self.namespace.clone()),
             ("--operator", operator),
+            (
+                "--deployment",
+                self.deployment.as_ref().map(|(namespace, name)| format!("{namespace}/{name}")),
+            ),
             ("--image", self.image.clone()),
             ("--commands", self.commands.as_deref().map(path)),
             ("--reach", reach.map(|value| value.get_name().to_owned())),
@@ -136,6 +153,7 @@ mod tests {
             namespace: Some("demo".to_owned()),
             keep: true,
             operator: OperatorChoice::Program("target/debug/operator".into()),
+            deployment: Some(("system".to_owned(), "operator".to_owned())),
             image: Some("quay.io/coreos/etcd".to_owned()),
             commands: Some("kind-config/commands.yaml".into()),
             reach: PodConnectionMode::Forward,

@@ -7,7 +7,7 @@
 
 mod catches;
 
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 
 use chaos::{
     faults::Fault,
@@ -17,13 +17,14 @@ use serde_json::json;
 use simulator::determinism::real_monotonic_time;
 
 use self::catches::{Catch, SCALING_SCENARIO};
-use super::{CommandError, CommandResult, bad_input_error, failed_operation_error};
+use super::{CommandError, CommandResult, bad_input_error, outputs::write_output_file};
 use crate::{
     cli::PlantedBugsArgs,
     fuzz::{
         failure::{fault_count, instruction_count},
         generate, run_fuzz_scenario, run_scenario_with_event_sink,
     },
+    lost_output::record_error,
     report::{
         StepReport, Verdict,
         run::{RunEvent, RunOutcome},
@@ -56,9 +57,7 @@ pub(super) fn run(options: &PlantedBugsArgs) -> CommandResult<Verdict> {
             // Write the score card after each bug, so that an interrupted search keeps its results.
             let command = command_to_regenerate_score_card(options);
             let page = card::render_score_card_markdown(&scores, PLANTED_BUGS.len(), &command);
-            fs::write(path, page).map_err(|why| {
-                failed_operation_error(format!("write the --card file {}: {why}", path.display()))
-            })?;
+            write_output_file("card", path, &page).unwrap_or_else(record_error);
         }
     }
     print_summary(options, &scores);

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::stalls::LongStall;
 use crate::{
     cli::commands::recording::RunRecording,
     report::{
@@ -27,6 +28,24 @@ impl CurrentEpisode {
             self.recording = RunRecording::default();
         }
         self.recording.record_event(event.clone());
+    }
+
+    /// Attributes a stall to this episode. `None` before the first episode starts.
+    pub(super) fn attribute_stall(
+        &self,
+        stall: Duration,
+        at: Duration,
+        seed: u64,
+    ) -> Option<LongStall> {
+        let Episode { number, step, .. } = self.episode.as_ref()?;
+        Some(LongStall {
+            stall_ms: stall.as_millis() as u64,
+            world_s: at.as_secs(),
+            seed,
+            episode: *number,
+            title: step.title.clone(),
+            instructions: step.instructions.iter().map(ToString::to_string).collect(),
+        })
     }
 
     /// Returns a heading and the current episode's instructions, in scenario file syntax. Empty before the first

@@ -13,8 +13,25 @@ use std::{
 
 use serde_json::Value;
 
-use super::checkpoint::SoakCheckpoint;
-use crate::cli::commands::{CommandResult, bad_input_error, save_report};
+use super::{checkpoint::SoakCheckpoint, identity::SoakIdentity};
+use crate::{
+    cli::commands::{CommandResult, bad_input_error, save_report, save_scenario_file},
+    lost_output::record_error,
+    scenario::Scenario,
+};
+
+/// Why `--resume` cannot continue from a checkpoint.
+#[derive(Debug, thiserror::Error)]
+enum ResumeError {
+    #[error("its checkpoint cannot be read: {0}")]
+    Read(#[from] io::Error),
+    #[error("its checkpoint is damaged: {0}")]
+    Parse(#[from] serde_json::Error),
+    #[error("an earlier build started it, and did not record its options")]
+    EarlierBuild,
+    #[error("it belongs to other options or another build:\n  {}", .0.join("\n  "))]
+    Differs(Vec<String>),
+}
 
 pub(super) struct SoakJournal {
     folder: PathBuf,
@@ -54,41 +71,72 @@ impl SoakJournal {
 
     pub(super) fn append_record(&mut self, line: &Value) {
         if let Err(error) = self.lines.write_all(format!("{line}\n").as_bytes()) {
-            eprintln!("failed to write into {}: {error}", self.folder.join(LOG_FILE).display());
+            record_error(format!(
+                "error: failed to write {}: {error}",
+                self.folder.join(LOG_FILE).display()
+            ));
         }
     }
 
-    pub(super) fn load_checkpoint(&self) -> CommandResult<Option<SoakCheckpoint>> {
-        let path = self.folder.join(CHECKPOINT_FILE);
-        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map_err(|error| {
-                bad_input_error(format!(
-                    "failed to read {}: {error}. To start a new soak run, omit --resume",
-                    path.display()
-                ))
-            }),
-        }
+    /// Returns the checkpoint, if there is one. Fails unless it belongs to `identity`.
+    pub(super) fn load_checkpoint(
+        &self,
+        identity: &SoakIdentity,
+    ) -> CommandResult<Option<SoakCheckpoint>> {
+        read_checkpoint(&self.folder.join(CHECKPOINT_FILE), identity).map_err(|error| {
+            bad_input_error(format!(
+                "failed to resume the soak run in {}: {error}\nTo start a new soak run, omit \
+                 --resume or choose another --out",
+                self.folder.display()
+            ))
+        })
     }
 
-    /// Saves the checkpoint. A failure is only logged.
+    /// Saves the checkpoint. A failure does not end the run.
     pub(super) fn save_checkpoint(&self, checkpoint: &SoakCheckpoint) {
         let text = serde_json::json!(checkpoint).to_string();
-        if let Err(error) = self.save_file(CHECKPOINT_FILE, &text) {
-            eprintln!("{error}");
-        }
+        save_during_run(&self.folder.join(CHECKPOINT_FILE), &text).unwrap_or_else(record_error);
     }
 
-    pub(super) fn save_file(&self, name: &str, text: &str) -> CommandResult<PathBuf> {
-        let path = self.folder.join(name);
-        save_during_run(&path, text).map(|()| path)
+    /// Saves a failed episode and its HTML `page`, and returns their paths.
+    pub(super) fn save_episode(
+        &self,
+        seed: u64,
+        scenario: &Scenario,
+        page: &str,
+    ) -> CommandResult<[PathBuf; 2]> {
+        let preferred = self.folder.join(format!("soak-{seed}.scenario"));
+        let file = on_other_thread(|| save_scenario_file(&preferred, scenario))?;
+        let html = file.with_extension("html");
+        save_during_run(&html, page).map(|()| [file, html])
     }
 }
 
+fn read_checkpoint(
+    path: &Path,
+    identity: &SoakIdentity,
+) -> Result<Option<SoakCheckpoint>, ResumeError> {
+    let saved: serde_json::Map<String, Value> = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => serde_json::from_slice(&read?)?,
+    };
+    // The identity comes first, because another build may have another format for the rest.
+    let saved_identity = saved.get("identity").ok_or(ResumeError::EarlierBuild)?.clone();
+    let differences = identity.differences_from(&serde_json::from_value(saved_identity)?);
+    if !differences.is_empty() {
+        return Err(ResumeError::Differs(differences));
+    }
+    Ok(Some(serde_json::from_value(saved.into())?))
+}
+
 pub(super) fn save_during_run(path: &Path, text: &str) -> CommandResult {
-    // On the simulation's thread, the random temporary file name would consume seeded randomness.
-    let written = thread::scope(|scope| scope.spawn(|| save_report(path, text)).join());
-    written.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    on_other_thread(|| save_report(path, text))
+}
+
+/// On the simulation's thread, a random temporary file name would consume seeded randomness.
+fn on_other_thread<T: Send>(save: impl FnOnce() -> T + Send) -> T {
+    let saved = thread::scope(|scope| scope.spawn(save).join());
+    saved.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Reads the soak log in `folder`, skipping truncated lines.

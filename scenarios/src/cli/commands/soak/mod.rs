@@ -3,28 +3,34 @@
 //! With `--world sim`, the same options and seed always give the same run.
 //!
 //! Reading order: this file, `reporter` (periodic reports), `episode` (the current episode), `journal` (the output
-//! directory), `checkpoint` (the state for `--resume`), `metrics`.
+//! directory), `checkpoint` and `identity` (the state for `--resume`), `stalls`, `memory_growth`, `summary` (the final
+//! report), `metrics`.
 
 mod checkpoint;
 mod episode;
+mod identity;
 pub(super) mod journal;
+mod memory_growth;
 mod metrics;
 mod reporter;
+mod stalls;
+mod summary;
 
 use std::{sync::Arc, time::Duration};
 
 use chaos::{faults::Fault, world::Ability};
-use checkpoint::SoakCheckpoint;
+use checkpoint::{SoakCheckpoint, SoakResume};
 use operator::k8s::time::format_rough_duration;
 use reporter::SoakReporter;
 use serde_json::json;
 
-use self::{journal::SoakJournal, metrics::SoakMetrics};
+use self::{identity::SoakIdentity, journal::SoakJournal, metrics::SoakMetrics};
 use super::{
     CommandError, CommandResult,
     adapter_setup::into_prepared_world,
     bad_input_error,
     option_checks::{ETCD_VERSION_HINT, check_etcd_option, reject_if},
+    outputs::check_output_path,
 };
 use crate::{
     campaign::{ScenarioGeneratorKind, selected_fault_kinds},
@@ -62,30 +68,25 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let version =
         options.etcd_version.unwrap_or(abilities.nearest_etcd_version(scenario.cluster.version));
     scenario.cluster.version = version;
-    // An unscripted episode needs what an unscripted scenario needs.
-    let unscripted = options.generator == Some(ScenarioGeneratorKind::Unscripted);
-    let most_demanding = Scenario { unscripted, ..scenario.clone() };
-    abilities.check_can_run(&most_demanding, options.planted).map_err(bad_input_error)?;
-    if options.moments {
-        let needs = [Ability::RunBackupPods, Ability::CombineVolumes];
-        abilities
-            .check_has_all(needs.map(|it| (it, "--moments".to_owned())))
-            .map_err(bad_input_error)?;
-    }
+    check_world_can_run(options, &abilities, &scenario)?;
     kinds.retain(|kind| abilities.has_all(kind.definition().needs));
     let mut upgrades = versions_to_upgrade_to(&options.upgrade_to);
     upgrades.retain(|it| abilities.has(&Ability::RunEtcd(*it)));
     let journal = options.out.as_deref().map(SoakJournal::open).transpose()?;
     let next = journal.as_ref().and_then(SoakJournal::next_seed);
+    let identity = SoakIdentity::new(options, &world, &scenario)?;
     let resumable = journal.as_ref().filter(|_| options.resume);
-    let resumed = resumable.map_or(Ok(None), SoakJournal::load_checkpoint)?;
+    let mut resumed = resumable.map_or(Ok(None), |it| it.load_checkpoint(&identity))?;
     let seed = next.filter(|_| resumed.is_some()).or(options.seed).or(next).unwrap_or(1);
-    let before = resumed.unwrap_or_default();
     let mut soak = soak_config(options, seed, kinds, upgrades, abilities);
-    soak.lasting = soak.lasting.saturating_sub(before.world);
-    if soak.lasting.is_zero() || before.failed.is_some() {
-        return Ok(report_soak_already_finished(options, before));
+    if let Some(saved) = &mut resumed {
+        soak.lasting = soak.lasting.saturating_sub(saved.world);
+        if soak.lasting.is_zero() || saved.failed.is_some() {
+            return Ok(report_soak_already_finished(options, saved));
+        }
+        saved.resumes.push(SoakResume { at: saved.world, episodes_before: saved.episodes, seed });
     }
+    let before = resumed.unwrap_or(SoakCheckpoint { identity, ..SoakCheckpoint::default() });
     let (subject, metrics) =
         (soak_run_parameters(options, seed, version, soak.lasting), start_metrics_server(options)?);
     let request = RunRequest {
@@ -101,25 +102,48 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> CommandResult<Verdict> {
     let mut reporter =
         SoakReporter::start(options, subject, journal, &request.scenario, before, metrics);
     let ran = world.run(&request, &mut |event| reporter.handle_event(event));
-    reporter.finish(ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?)
+    Ok(reporter.finish(ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?))
 }
 
-fn report_soak_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpoint) -> Verdict {
-    let (verdict, reason) = checkpoint.failed.unzip();
-    let verdict = verdict.unwrap_or(Verdict::Pass);
-    if options.json {
-        let world_s = checkpoint.world.as_secs();
-        let line =
-            json!({"what": "verdict", "verdict": verdict, "reason": reason, "world_s": world_s});
-        println!("{line}");
-    } else {
-        reason.iter().for_each(|reason| println!("why: {reason}"));
-        let (verdict, elapsed) =
-            (verdict.to_string().to_uppercase(), format_rough_duration(checkpoint.world));
-        println!(
-            "{verdict}  this soak run already ended after {elapsed}. To start a new one, omit --resume"
-        );
+fn check_world_can_run(
+    options: &cli::SoakArgs,
+    abilities: &WorldAbilities,
+    initial: &Scenario,
+) -> CommandResult {
+    // An unscripted episode needs what an unscripted scenario needs.
+    let unscripted = options.generator == Some(ScenarioGeneratorKind::Unscripted);
+    let most_demanding = Scenario { unscripted, ..initial.clone() };
+    abilities.check_can_run(&most_demanding, options.planted).map_err(bad_input_error)?;
+    if options.moments {
+        let needs = [Ability::RunBackupPods, Ability::CombineVolumes];
+        abilities
+            .check_has_all(needs.map(|it| (it, "--moments".to_owned())))
+            .map_err(bad_input_error)?;
     }
+    Ok(())
+}
+
+fn report_soak_already_finished(options: &cli::SoakArgs, checkpoint: &SoakCheckpoint) -> Verdict {
+    let (verdict, reason) = checkpoint.final_failure().unzip();
+    let verdict = verdict.unwrap_or(Verdict::Pass);
+    let mut lines: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
+    lines.extend(checkpoint.summary_lines());
+    lines.push(format!(
+        "{}  nothing ran: this soak run already ended after {}. To start a new one, omit --resume",
+        verdict.to_string().to_uppercase(),
+        format_rough_duration(checkpoint.world)
+    ));
+    let failure = reason.as_ref().map(|why| format!("{verdict}: {why}"));
+    checkpoint.save_junit_report(options, failure.as_deref(), &lines);
+    let mut record = json!({
+        "what": "verdict",
+        "verdict": verdict,
+        "reason": reason,
+        "world_s": checkpoint.world.as_secs(),
+        "nothing_ran": true,
+    });
+    checkpoint.add_summary_to_record(&mut record);
+    println!("{}", if options.json { record.to_string() } else { lines.join("\n") });
     verdict
 }
 
@@ -273,6 +297,9 @@ fn validate_options(options: &cli::SoakArgs) -> CommandResult {
         "the soak run needs a duration. Set it with --days or --hours (simulated time with \
          `--world sim`)",
     )?;
+    for (option, path) in [("html", &options.html), ("junit", &options.junit)] {
+        path.iter().try_for_each(|it| check_output_path(option, it))?;
+    }
     let schedule = options.backups.map(cron_schedule).transpose();
     schedule.map(drop).map_err(|why| bad_input_error(format!("--backups: {why}")))
 }

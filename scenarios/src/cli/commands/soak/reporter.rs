@@ -1,5 +1,5 @@
 //! Writes the periodic reports of a soak run. Marks the run as failed if it uses too much memory, or if etcd writes
-//! stall for too long.
+//! stall for too long. Writes the final report.
 //!
 //! Invariants:
 //! - Every report includes this process's memory use, so that leaks are visible.
@@ -17,12 +17,13 @@ use super::{
     episode::CurrentEpisode,
     journal::{SoakJournal, save_during_run},
     metrics::SoakMetrics,
+    stalls::LONG_STALL_MARGIN,
 };
 use crate::{
     checks::invariants::describe_violated_invariant,
     cli::{
         self,
-        commands::CommandResult,
+        commands::EXIT_CLOSED_PIPE,
         memory_usage::memory_kib,
         output::{
             format_seconds,
@@ -30,6 +31,7 @@ use crate::{
             progress::ProgressSpinner,
         },
     },
+    lost_output::{is_pipe_closed, record_error},
     report::{
         RunParameters, Verdict, describe_environment_limits, format_count,
         run::{
@@ -103,6 +105,8 @@ impl<'a> SoakReporter<'a> {
             "command": reproduce,
         });
         reporter.save_checkpoint();
+        // If the process is killed, neither this report nor an earlier one may read as a pass.
+        reporter.reached.save_junit_report(options, Some("the soak run has not finished"), &[]);
         reporter.log_and_print_record(&line, &text);
         reporter
     }
@@ -123,11 +127,13 @@ impl<'a> SoakReporter<'a> {
                     database_bytes: reached.database,
                     stall: self.stall_in_gap(reached.longest_stall_ms),
                 });
+                self.record_if_long_stall(self.stall_in_gap(reached.longest_stall_ms));
                 self.last = Some(reached.clone());
                 self.save_checkpoint();
                 if reached.at >= self.next {
                     self.next = reached.at + self.options.report_every.duration();
                     self.write_report(&reached, "report");
+                    self.stop_if_nobody_reads();
                 }
             }
             RunEvent::Marked(mark) if mark.about == DiagramMarkerKind::Violation => {
@@ -146,15 +152,51 @@ impl<'a> SoakReporter<'a> {
         if self.options.world != WorldKind::Kube
             && let Some(signal) = stop_signal::received_stop_signal()
         {
-            self.write_final_report();
-            let line = json!({"what": "stopped", "by": signal.to_string()});
-            let reason = self.reached.failed.iter().map(|(_, why)| format!("why: {why}"));
-            let mut text: Vec<String> = reason.collect();
-            text.extend(self.save_html_report("STOPPED", self.reached.failed.is_none(), &text));
-            text.push(format!("STOPPED  by {signal}"));
-            self.log_and_print_record(&line, &text.join("\n"));
-            let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
-            std::process::exit(found.unwrap_or(signal.exit_code()).into());
+            self.stop(&signal.to_string(), signal.exit_code());
+        }
+    }
+
+    /// Ends a command such as `scenarios soak --days 90 | head`, unless it writes to files or has to clean up.
+    fn stop_if_nobody_reads(&mut self) {
+        let cli::SoakArgs { out, html, junit, world, .. } = self.options;
+        let has_files = out.is_some() || html.is_some() || junit.is_some();
+        if is_pipe_closed() && !has_files && *world != WorldKind::Kube {
+            self.stop("a closed pipe", EXIT_CLOSED_PIPE);
+        }
+    }
+
+    /// Writes the reports and exits, with the code of the failure if there was one.
+    fn stop(&mut self, cause: &str, exit_code: u8) -> ! {
+        self.write_final_report();
+        let mut line = json!({"what": "stopped", "by": cause});
+        self.reached.add_summary_to_record(&mut line);
+        let reason = self.reached.failed.iter().map(|(_, why)| format!("why: {why}"));
+        let mut text: Vec<String> = reason.chain(self.reached.summary_lines()).collect();
+        if self.reached.failed.is_none() {
+            self.reached.save_junit_report(
+                self.options,
+                Some(&format!("stopped by {cause}")),
+                &text,
+            );
+        }
+        text.extend(self.save_html_report("STOPPED", self.reached.failed.is_none(), &text));
+        text.push(format!("STOPPED  by {cause}"));
+        self.log_and_print_record(&line, &text.join("\n"));
+        let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
+        std::process::exit(found.unwrap_or(exit_code).into());
+    }
+
+    fn record_if_long_stall(&mut self, stall: Duration) {
+        let is_long = stall > self.write_interval() + LONG_STALL_MARGIN
+            || self.options.longest_stall.is_some_and(|limit| stall > limit.duration());
+        if is_long
+            && let Some(stall) =
+                self.episode.attribute_stall(stall, self.reached.world, self.subject.seed)
+        {
+            let mut record = json!(stall);
+            record["what"] = "stall".into();
+            self.journal.iter_mut().for_each(|journal| journal.append_record(&record));
+            self.reached.stalls.add(stall);
         }
     }
 
@@ -170,6 +212,7 @@ impl<'a> SoakReporter<'a> {
         if self.reached.failed.as_ref().is_none_or(|(known, _)| known.worse(verdict) != *known) {
             self.reached.failed = Some((verdict, why.to_owned()));
             self.save_checkpoint();
+            self.reached.save_junit_report(self.options, Some(&format!("{verdict}: {why}")), &[]);
         }
     }
 
@@ -181,9 +224,7 @@ impl<'a> SoakReporter<'a> {
         let why = &violation.what;
         let mut so_far = RunOutcomeWithTrace::from_crash(why.clone(), violation.at);
         so_far.outcome.verdict = Verdict::Safety;
-        if let Err(error) = self.save_failed_episode(so_far) {
-            eprintln!("{error}");
-        }
+        self.save_failed_episode(so_far);
         self.record_failure(Verdict::Safety, why);
         let line = json!({"what": "violation", "reason": why, "episode": self.episode.episode_summary_lines()});
         self.log_and_print_record(&line, &format!("VIOLATION  {why}"));
@@ -205,25 +246,21 @@ impl<'a> SoakReporter<'a> {
 
     /// The normal interval between writes does not count as a stall.
     fn stall_in_gap(&self, gap_ms: u64) -> Duration {
-        Duration::from_millis(gap_ms)
-            .saturating_sub(self.options.per.duration() / self.options.puts)
+        Duration::from_millis(gap_ms).saturating_sub(self.write_interval())
+    }
+
+    fn write_interval(&self) -> Duration {
+        self.options.per.duration() / self.options.puts
     }
 
     /// Writes the HTML report if one was requested, and returns a line that says where it is.
     fn save_html_report(&self, label: &str, is_pass: bool, lines: &[String]) -> Option<String> {
         let in_folder = || Some(self.options.out.as_ref()?.join("soak.html"));
         let path = self.options.html.clone().or_else(in_folder)?;
-        let SoakCheckpoint { world, episodes, faults, clients, samples, .. } = &self.reached;
-        let totals = format!(
-            "{} scenario time: {}, {}, {} acknowledged",
-            format_rough_duration(*world),
-            format_count(*episodes, "episode"),
-            format_count(*faults, "fault"),
-            format_count(clients.acknowledged, "write"),
-        );
-        let lines = [&[totals], lines].concat();
-        let page = render_soak_html(&self.subject, label, is_pass, &lines, samples);
-        let saved = save_during_run(&path, &page).inspect_err(|error| eprintln!("{error}"));
+        let lines = [&[self.reached.totals_line()], lines].concat();
+        let page =
+            render_soak_html(&self.subject, label, is_pass, &lines, &self.reached.timeline());
+        let saved = save_during_run(&path, &page).map_err(record_error);
         saved.ok().map(|()| format!("report: {}", path.display()))
     }
 
@@ -293,15 +330,17 @@ impl<'a> SoakReporter<'a> {
         ))
     }
 
-    pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> CommandResult<Verdict> {
+    pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> Verdict {
         self.write_final_report();
         let (outcome, interrupted) = (&result.outcome, result.outcome.interrupted);
         let (took, mut verdict, mut reason) =
             (self.before.world + outcome.took, outcome.verdict, outcome.reason.clone());
-        if let (Verdict::Pass, Some((failed, why))) = (verdict, self.reached.failed.clone()) {
+        if let Some((failed, why)) = self.reached.final_failure()
+            && verdict.worse(failed) != verdict
+        {
             (verdict, reason) = (failed, Some(why));
         }
-        let line = json!({
+        let mut line = json!({
             "what": "verdict",
             "verdict": verdict,
             "reason": reason,
@@ -313,7 +352,9 @@ impl<'a> SoakReporter<'a> {
             "world_s": took.as_secs(),
             "reproduce": self.subject.reproduce,
         });
+        self.reached.add_summary_to_record(&mut line);
         let mut text: Vec<String> = reason.iter().map(|reason| format!("why: {reason}")).collect();
+        text.extend(self.reached.summary_lines());
         text.extend(outcome.latency.iter().map(ToString::to_string));
         text.extend(describe_environment_limits(&outcome.inactive_checks, &[]));
         if outcome.verdict != Verdict::Pass {
@@ -321,8 +362,10 @@ impl<'a> SoakReporter<'a> {
             text.extend(rule.map(|rule| format!("rule: {rule}")));
             text.extend(outcome.said.iter().cloned());
             text.extend(self.episode.episode_summary_lines());
-            text.extend(self.save_failed_episode(result)?);
+            text.extend(self.save_failed_episode(result));
         }
+        let failure = reason.as_deref().unwrap_or("unknown reason");
+        let failure = (verdict != Verdict::Pass).then(|| format!("{verdict}: {failure}"));
         // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
         if let Some(why) = reason.filter(|_| !interrupted) {
             self.record_failure(verdict, &why);
@@ -332,24 +375,25 @@ impl<'a> SoakReporter<'a> {
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
         text.push(format!("{label}  {took} scenario time, seed {seed}, etcd {version}"));
         text.push(format!("reproduce: {}", self.subject.reproduce));
+        self.reached.save_junit_report(self.options, failure.as_deref(), &text);
         self.log_and_print_record(&line, &text.join("\n"));
-        Ok(verdict)
+        verdict
     }
 
-    fn save_failed_episode(&self, result: RunOutcomeWithTrace) -> CommandResult<Vec<String>> {
-        let Some(journal) = &self.journal else { return Ok(Vec::new()) };
+    /// Returns a line that says where the episode is saved.
+    fn save_failed_episode(&self, result: RunOutcomeWithTrace) -> Option<String> {
+        let journal = self.journal.as_ref()?;
         let episode = self.episode.clone();
         let wall = real_monotonic_time() - self.began;
         let subject = self.subject.clone();
         let (scenario, page) =
             episode.into_scenario_and_page(self.beginning, subject, result, wall);
-        let name = format!("soak-{}", self.subject.seed);
-        let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
-        let page = journal.save_file(&format!("{name}.html"), &page)?;
+        let [file, page] =
+            journal.save_episode(self.subject.seed, &scenario, &page).map_err(record_error).ok()?;
         let (file, page) = (file.display(), page.display());
-        Ok(vec![format!(
+        Some(format!(
             "the failed episode (one round of changes and faults) is saved in the scenario file \
              {file}, which replays it on a new cluster. The HTML report is {page}"
-        )])
+        ))
     }
 }

@@ -32,7 +32,19 @@ pub(crate) struct SoakSample {
 #[serde(transparent)]
 pub(crate) struct SoakSamples(Vec<SoakSample>);
 
+/// What happened when in a soak run.
+pub(crate) struct SoakTimeline<'a> {
+    pub(crate) samples: &'a [SoakSample],
+    pub(crate) resumes: Vec<Duration>,
+    /// The description of each long stall, and the instructions of its episode.
+    pub(crate) stalls: Vec<(String, String)>,
+}
+
 impl SoakSamples {
+    pub(crate) fn as_slice(&self) -> &[SoakSample] {
+        &self.0
+    }
+
     pub(crate) fn push(&mut self, sample: SoakSample) {
         let samples = &mut self.0;
         samples.push(sample);
@@ -56,7 +68,7 @@ pub(crate) fn render_soak_html(
     label: &str,
     is_pass: bool,
     lines: &[String],
-    SoakSamples(samples): &SoakSamples,
+    timeline: &SoakTimeline<'_>,
 ) -> String {
     let class = if is_pass { "pass" } else { "fail" };
     let start = render_page_start(&format!("soak · seed {}", subject.seed), PAGE_CSS);
@@ -71,21 +83,25 @@ pub(crate) fn render_soak_html(
     );
     html.extend(lines.iter().map(|it| format!("<p class=\"said\">{}</p>\n", escape_markup(it))));
     html += &render_reproduce_command(&subject.reproduce);
-    html += &render_plot("Memory of the scenarios process", "MiB", samples, |it| {
+    html += &render_plot("Memory of the scenarios process", "MiB", timeline, |it| {
         it.resident_kib.map(|kib| kib as f64 / 1024.0)
     });
-    html += &render_plot("Largest database file", "MiB", samples, |it| {
+    html += &render_plot("Largest database file", "MiB", timeline, |it| {
         Some(it.database_bytes as f64 / f64::from(1 << 20))
     });
-    html += &render_plot("Longest write stall", "s", samples, |it| Some(it.stall.as_secs_f64()));
+    html += &render_plot("Longest write stall", "s", timeline, |it| Some(it.stall.as_secs_f64()));
+    html.extend(timeline.stalls.iter().map(|(stall, instructions)| {
+        let (stall, instructions) = (escape_markup(stall), escape_markup(instructions));
+        format!("<details><summary>{stall}</summary><pre>{instructions}</pre></details>\n")
+    }));
     html + "</body>\n</html>\n"
 }
 
-/// Draws each sample as a bar over the period that it covers.
+/// Draws each sample as a bar over the period that it covers, and each resume as a dashed line.
 fn render_plot(
     title: &str,
     unit: &str,
-    samples: &[SoakSample],
+    SoakTimeline { samples, resumes, .. }: &SoakTimeline<'_>,
     value_of: fn(&SoakSample) -> Option<f64>,
 ) -> String {
     let peak = samples.iter().filter_map(value_of).reduce(f64::max);
@@ -107,7 +123,7 @@ fn render_plot(
         canvas.draw_lane_name(y + 4.0, &format!("{tick} {unit}"));
     }
     let mut left = LEFT_MARGIN;
-    for sample in samples {
+    for sample in *samples {
         let right = canvas.time_to_x(sample.at);
         if let Some(value) = value_of(sample) {
             let until = sample.at.as_secs_f64() / unit_secs;
@@ -116,6 +132,11 @@ fn render_plot(
             canvas.draw_rect((left, y), (right - left + 0.5, bottom - y), "#5b8def", &hint);
         }
         left = right;
+    }
+    for resume in resumes {
+        let x = canvas.time_to_x(*resume);
+        canvas.draw_line((x, PLOT_TOP), (x, bottom), "stroke=\"#445\" stroke-dasharray=\"4 3\"");
+        canvas.draw_text((x, PLOT_TOP - 4.0), "resumed", "text-anchor=\"middle\" fill=\"#445\"");
     }
     let end = last.at.as_secs_f64() / unit_secs;
     for tick in ticks_up_to(end).into_iter().filter(|it| *it <= end) {

@@ -1,14 +1,13 @@
-//! An operator that is already deployed in the cluster. Its pods are found by label.
+//! An operator that is already deployed in the cluster.
 //!
 //! Invariant: any container restart during the run, including an OOM kill, is reported as a crash, unless the
 //! pod's node was powered off.
 
-use std::{collections::BTreeMap, net::IpAddr, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use chaos::{
-    adapter::Adapter,
-    inspect::{format_error_chain, kubernetes_error},
-    world::{WorldResult, WorldSetupError},
+    inspect::kubernetes_error,
+    world::{WorldResult, WorldSetupError, unsupported_error},
 };
 use futures::StreamExt;
 use k8s_openapi::api::{
@@ -18,28 +17,26 @@ use k8s_openapi::api::{
 use kube::{
     Api, Client,
     api::{DeleteParams, ListParams, Patch, PatchParams},
-    core::Selector,
     runtime::{WatchStreamExt, reflector, reflector::Store, watcher},
 };
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::deployment::{OperatorDeployment, namespaced_name};
 use crate::worlds::kube::kube_setup_error;
-
-/// The label selector for the operator's pods, as deployed by the scripts in `kind-config/`.
-const OPERATOR_POD_LABEL: &str = "app.kubernetes.io/name=etcd-operator";
 
 /// The longest time that a restarted replica waits for the Lease of its predecessor.
 const LEASE_TAKEOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct DeployedOperator {
-    pods: Store<Pod>,
+    /// `None` if the operator runs outside the cluster, or not at all.
+    deployment: Option<OperatorDeployment>,
+    selected_pods: Store<Pod>,
     kube: Client,
-    label: String,
     initial_pods: Vec<String>,
-    /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
-    original_replicas: Mutex<BTreeMap<String, i32>>,
+    /// The replica count to restore, while the Deployment is scaled to 0.
+    original_replicas: Mutex<Option<i32>>,
     /// Container restart counts at the start of the run, plus reboots, by pod UID. Pods created later count from 0.
     restarts: Mutex<BTreeMap<String, i32>>,
     /// The restart counts of pods when a fault powered off their node, by pod UID. Their status stays the same for a while.
@@ -47,123 +44,85 @@ pub(crate) struct DeployedOperator {
     last_seen_powered_off: Mutex<Option<Instant>>,
 }
 
-/// Returns a namespaced API client and a label selector for listing the operator's pods. Both are derived from the
-/// Deployment that matches `label`.
-///
-/// Fails unless exactly one Deployment matches, so that a fault never deletes the pods of another operator.
-async fn find_deployment_pod_selector(
-    kube: &Client,
-    label: &str,
-) -> Result<(Api<Pod>, String), WorldSetupError> {
-    let failed = |why: String| {
-        WorldSetupError(format!(
-            "failed to find the operator's Deployment with the label selector \
-            `{label}`: {why}"
-        ))
-    };
-    let found =
-        Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
-    let found = found.map_err(|error| failed(format_error_chain(&error)))?.items;
-    let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
-        return Err(failed(format!(
-            "{} Deployments match. Set `deployed` in the --adapter file to a selector that \
-             matches exactly one",
-            found.len()
-        )));
-    };
-    let selector =
-        Selector::try_from(spec.selector.clone()).map_err(|it| failed(format_error_chain(&it)))?;
-    let namespace = metadata.namespace.as_deref().unwrap_or_default();
-    Ok((Api::namespaced(kube.clone(), namespace), selector.to_string()))
-}
-
 impl DeployedOperator {
-    pub(super) async fn find(
+    pub(super) async fn watch(
         kube: &Client,
-        adapter: Option<&Adapter>,
+        deployment: Option<OperatorDeployment>,
     ) -> Result<Self, WorldSetupError> {
-        let Some(label) = adapter.map_or(Some(OPERATOR_POD_LABEL), |it| it.deployed.as_deref())
-        else {
-            let why = "the --adapter file has no `deployed` field, which --world kube needs to \
-                find the operator. Set the field to a label selector for the operator's Deployment";
-            return Err(WorldSetupError(why.to_owned()));
-        };
-        let (api, selector) = match adapter {
-            Some(_) => find_deployment_pod_selector(kube, label).await?,
-            None => (Api::all(kube.clone()), label.to_owned()),
-        };
-        let found = api.list(&ListParams::default().labels(&selector)).await;
-        let found = found.map_err(|error| kube_setup_error("list the operator's pods", &error))?;
-        let (store, writer) = reflector::store();
-        let watched = watcher(api, watcher::Config::default().labels(&selector)).default_backoff();
-        tokio::spawn(reflector(writer, watched).for_each(|_| async {}));
-        let restarts = found.items.iter().map(|it| (uid(it), restart_count(it))).collect();
+        let ((store, writer), mut pods) = (reflector::store(), Vec::new());
+        if let Some(deployment) = &deployment {
+            let api = Api::<Pod>::namespaced(kube.clone(), &deployment.namespace);
+            let selector = &deployment.pod_selector;
+            let found = api.list(&ListParams::default().labels(selector)).await;
+            pods = found.map_err(|it| kube_setup_error("list the operator's pods", &it))?.items;
+            pods.retain(|pod| deployment.owns(pod));
+            let watched =
+                watcher(api, watcher::Config::default().labels(selector)).default_backoff();
+            tokio::spawn(reflector(writer, watched).for_each(|_| async {}));
+        }
         Ok(Self {
             kube: kube.clone(),
-            label: label.to_owned(),
+            deployment,
             original_replicas: Mutex::default(),
-            pods: store,
-            initial_pods: found.items.iter().map(namespaced_name).collect(),
-            restarts: Mutex::new(restarts),
+            selected_pods: store,
+            initial_pods: pods.iter().map(namespaced_name).collect(),
+            restarts: Mutex::new(pods.iter().map(|it| (uid(it), restart_count(it))).collect()),
             powered_off: Mutex::default(),
             last_seen_powered_off: Mutex::default(),
         })
     }
 
-    /// Returns the operator's pods at the start of the run, as `namespace/name`.
-    pub(super) fn initial_pod_names(&self) -> &[String] {
-        &self.initial_pods
+    fn pods(&self) -> Vec<Arc<Pod>> {
+        let mut pods = self.selected_pods.state();
+        pods.retain(|pod| self.deployment.as_ref().is_some_and(|it| it.owns(pod)));
+        pods
+    }
+
+    fn deployment_for_fault(&self) -> WorldResult<&OperatorDeployment> {
+        self.deployment.as_ref().ok_or_else(|| {
+            unsupported_error(
+                ". No Deployment of the operator was found. Name it with --deployment \
+                 NAMESPACE/NAME, or pass --operator in-process",
+            )
+        })
     }
 
     pub(super) fn describe(&self) -> String {
         if self.initial_pods.is_empty() {
-            return format!(
-                "the deployed operator, but found no operator pod. The test cannot detect \
-                 operator crashes until it finds one. Check that the operator is running and \
-                 matches the label selector `{}`",
-                self.label
-            );
+            return "the deployed operator, but found no operator pod, so the test may miss its \
+                    crashes. Check that the operator is running, or name it with --deployment"
+                .to_owned();
         }
         format!("the deployed operator ({})", self.initial_pods.join(", "))
     }
 
     /// Deletes the operator's pods with no grace period. Their Deployment recreates them.
     pub(super) async fn kill(&self) -> WorldResult {
+        let api =
+            Api::<Pod>::namespaced(self.kube.clone(), &self.deployment_for_fault()?.namespace);
         let immediately = DeleteParams::default().grace_period(0);
-        for pod in self.pods.state() {
-            let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
-            let pods: Api<Pod> = Api::namespaced(self.kube.clone(), namespace);
+        for pod in self.pods() {
             let name = pod.metadata.name.as_deref().unwrap_or_default();
-            let deleted = pods.delete(name, &immediately).await;
+            let deleted = api.delete(name, &immediately).await;
             deleted.map_err(|error| kubernetes_error("delete the operator's pod", error))?;
         }
         Ok(())
     }
 
-    /// Scales the operator's Deployments to 0, or back to their previous size if `scale_up` is true.
+    /// Scales the operator's Deployment to 0, or back to its previous size if `scale_up` is true.
     pub(super) async fn scale_to_zero_or_back(&self, scale_up: bool) -> WorldResult {
-        let all: Api<Deployment> = Api::all(self.kube.clone());
-        let found = all.list(&ListParams::default().labels(&self.label)).await;
-        let found =
-            found.map_err(|error| kubernetes_error("list the operator's Deployments", error))?;
-        for deployment in found.items {
-            let name = deployment.metadata.name.unwrap_or_default();
-            let namespace = deployment.metadata.namespace.unwrap_or_default();
-            let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
-            let key = format!("{namespace}/{name}");
-            let replicas =
-                next_replicas(&mut self.original_replicas.lock(), key, current, scale_up);
-            let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
-            let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
-            let patched = api.patch(&name, &PatchParams::default(), &patch).await;
-            patched
-                .map_err(|error| kubernetes_error(&format!("scale Deployment {name}"), error))?;
-        }
-        Ok(())
+        let OperatorDeployment { namespace, name, .. } = self.deployment_for_fault()?;
+        let api = Api::<Deployment>::namespaced(self.kube.clone(), namespace);
+        let failed = |error| kubernetes_error(&format!("scale Deployment {name}"), error);
+        let current = api.get(name).await.map_err(failed)?.spec.and_then(|it| it.replicas);
+        let replicas =
+            next_replicas(&mut self.original_replicas.lock(), current.unwrap_or(1), scale_up);
+        let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
+        api.patch(name, &PatchParams::default(), &patch).await.map(drop).map_err(failed)
     }
 
     pub(super) fn pod_ips(&self) -> Vec<IpAddr> {
-        let pods = self.pods.state();
+        let pods = self.pods();
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
         pods.iter().filter_map(|pod| address(pod)).collect()
     }
@@ -171,14 +130,14 @@ impl DeployedOperator {
     pub(super) fn record_node_power_off(&self, node: &str) {
         let is_on_node =
             |pod: &Pod| pod.spec.as_ref().is_some_and(|it| it.node_name.as_deref() == Some(node));
-        let pods = self.pods.state();
+        let pods = self.pods();
         let on_node = pods.iter().filter(|pod| is_on_node(pod));
         self.powered_off.lock().extend(on_node.map(|pod| (uid(pod), restart_count(pod))));
     }
 
     /// Whether node faults have left no replica running, or did so too recently for one to hold the Lease.
     pub(super) fn is_powered_off(&self) -> bool {
-        let (pods, mut powered_off) = (self.pods.state(), self.powered_off.lock());
+        let (pods, mut powered_off) = (self.pods(), self.powered_off.lock());
         let is_ready = |pod: &Pod| container_statuses(pod).any(|it| it.ready);
         powered_off.retain(|id, before| {
             let mut same = pods.iter().filter(|pod| uid(pod) == *id);
@@ -194,13 +153,13 @@ impl DeployedOperator {
 
     pub(super) fn crash_reason(&self) -> Option<String> {
         let mut known = self.restarts.lock();
-        self.pods.state().iter().find_map(|pod| {
+        self.pods().iter().find_map(|pod| {
             let accepted = known.entry(uid(pod)).or_default();
             if restart_count(pod) == *accepted + 1 && was_stopped_with_its_node(pod) {
                 *accepted += 1;
             }
             (restart_count(pod) > *accepted).then(|| {
-                let (name, why) = (namespaced_name(pod), describe_last_termination(pod));
+                let (name, why) = (namespaced_name(&**pod), describe_last_termination(pod));
                 format!("the operator's pod {name} was restarted{why}")
             })
         })
@@ -211,24 +170,13 @@ impl DeployedOperator {
 ///
 /// - Scaling down returns 0, and saves `current` in `saved_replicas`.
 /// - Scaling up returns the saved count.
-fn next_replicas(
-    saved_replicas: &mut BTreeMap<String, i32>,
-    deployment: String,
-    current: i32,
-    scale_up: bool,
-) -> i32 {
+fn next_replicas(saved_replicas: &mut Option<i32>, current: i32, scale_up: bool) -> i32 {
     if scale_up {
-        return saved_replicas.remove(&deployment).unwrap_or(current);
+        return saved_replicas.take().unwrap_or(current);
     }
     // If faults overlap, the Deployment is already at 0, which is not the count to restore.
-    saved_replicas.entry(deployment).or_insert(current);
+    saved_replicas.get_or_insert(current);
     0
-}
-
-fn namespaced_name(pod: &Pod) -> String {
-    let metadata = &pod.metadata;
-    let namespace = metadata.namespace.as_deref().unwrap_or_default();
-    format!("{namespace}/{}", metadata.name.as_deref().unwrap_or_default())
 }
 
 fn uid(pod: &Pod) -> String {
@@ -279,9 +227,8 @@ mod tests {
 
     #[test]
     fn scaling_down_twice_keeps_the_count_to_restore() {
-        let mut original = BTreeMap::new();
-        let mut scale =
-            |current, up| next_replicas(&mut original, "sys/op".to_owned(), current, up);
+        let mut original = None;
+        let mut scale = |current, up| next_replicas(&mut original, current, up);
         assert_eq!([scale(2, false), scale(0, false)], [0, 0]);
         assert_eq!([scale(0, true), scale(2, true)], [2, 2]);
     }

@@ -5,6 +5,7 @@
 //! the operator is reported as a crash.
 
 mod deployed;
+mod deployment;
 mod in_process;
 mod program;
 
@@ -18,6 +19,7 @@ use chaos::{
     },
 };
 use deployed::DeployedOperator;
+use deployment::{OperatorDeployment, find_any_operator_pod};
 use in_process::InProcessOperator;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
@@ -54,12 +56,13 @@ impl RunningOperator {
         interceptor: Arc<dyn OutgoingCallInterceptor>,
         adapter: Option<&Adapter>,
     ) -> Result<Self, WorldSetupError> {
-        let deployed = DeployedOperator::find(&connection.kube, adapter).await?;
         if *choice == OperatorChoice::Deployed {
             check_crd_installed(&connection.kube, namespace, adapter).await?;
-            return Ok(Self::Deployed(deployed));
+            let named = connection.options.deployment.as_ref();
+            let deployment = OperatorDeployment::find(&connection.kube, named, adapter).await?;
+            return DeployedOperator::watch(&connection.kube, deployment).await.map(Self::Deployed);
         }
-        if let Some(pod) = deployed.initial_pod_names().first() {
+        if let Some(pod) = find_any_operator_pod(&connection.kube).await? {
             return Err(WorldSetupError(format!(
                 "an operator is already running in this Kubernetes cluster, in pod {pod}. To test \
                  that operator, pass --operator deployed. Otherwise, scale its Deployment to 0 \
