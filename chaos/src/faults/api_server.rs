@@ -23,8 +23,8 @@ use super::{
 use crate::{
     targeting::FaultDamageKind,
     world::{
-        Ability, ActiveFault, STALE_READ_COUNTER_NAME, WorldOperationError, WorldResult,
-        reject_call,
+        Ability, ActiveFault, STALE_READ_COUNTER_NAME, SharedEffect, WorldOperationError,
+        WorldResult, reject_call,
     },
 };
 
@@ -189,7 +189,12 @@ fn reject_writes(fault: &ActiveFault, outage: WriteOutageCause) -> WorldResult {
     })?;
     if let Some(kubernetes) = fault.world.kubernetes().cloned() {
         kubernetes.with_api_server_state(|api| api.begin_outage(outage));
-        fault.add_undo(move || kubernetes.with_api_server_state(|api| api.end_outage(outage)));
+        let effect = if outage == WriteOutageCause::Webhook {
+            SharedEffect::WritesRejectedByWebhook
+        } else {
+            SharedEffect::WritesRejectedByStorage
+        };
+        fault.hold(effect, move || kubernetes.with_api_server_state(|api| api.end_outage(outage)));
     }
     Ok(())
 }
@@ -209,7 +214,7 @@ fn intercept(
 fn pause_operator_watches(fault: &ActiveFault) -> WorldResult {
     let interceptor = Arc::clone(fault.interceptor()?);
     interceptor.set_watches_paused(true);
-    fault.add_undo(move || interceptor.set_watches_paused(false));
+    fault.hold(SharedEffect::WatchesStalled, move || interceptor.set_watches_paused(false));
     Ok(())
 }
 
@@ -224,10 +229,14 @@ async fn restart_operator_on_stale_api_server(fault: &ActiveFault) -> WorldResul
     let over = Arc::new(AtomicBool::new(false));
     let (world, lasts, is_over) = (Arc::clone(&fault.world), fault.lasts, Arc::clone(&over));
     let reads = Arc::clone(&interceptor);
+    let restarted = Arc::new(AtomicBool::new(false));
+    let has_restarted = Arc::clone(&restarted);
+    fault.waits_until(move || has_restarted.load(Relaxed));
     tokio::spawn(async move {
         tokio::time::sleep(lasts / 2).await;
         if !is_over.load(Relaxed) {
             reads.redirect_watches_and_paged_lists(Some(server));
+            restarted.store(true, Relaxed);
             // Ignore the result: killing a simulated operator always succeeds.
             let _ = world.kill_operator().await;
         }

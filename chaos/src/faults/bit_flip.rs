@@ -19,7 +19,7 @@ pub(super) async fn flip_database_bit(fault: &ActiveFault) -> WorldResult {
     let flip = || containers.flip_database_bit(&fault.victim.pod);
     let failed =
         |why| WorldOperationError::Etcd(format!("cannot corrupt the database because {why}"));
-    let Some((key, value)) = containers.bit_flip_target() else {
+    let Some((key, value)) = containers.bit_flip_target(&fault.victim.pod) else {
         return flip().then_some(()).ok_or_else(|| failed("etcd is not running in the pod"));
     };
     let write_and_flip = async {

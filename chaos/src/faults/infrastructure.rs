@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::{
     DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, election_storm, pruning, ready_future,
 };
-use crate::world::{Ability, ActiveFault, PodAccess, WorldResult};
+use crate::world::{Ability, ActiveFault, PodAccess, SharedEffect, WorldResult};
 
 const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Around, ..DEFAULT_FAULT_DEFINITION };
@@ -82,29 +82,37 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 fn fail_dns(fault: &ActiveFault) -> WorldResult {
     let names = fault.kubernetes()?.resolver().clone();
     names.set_dns_outage(true);
-    fault.add_undo(move || names.set_dns_outage(false));
+    fault.hold(SharedEffect::DnsDown, move || names.set_dns_outage(false));
     Ok(())
 }
 
 fn disable_image_registry(fault: &ActiveFault) -> WorldResult {
-    switch_during_fault(fault, |pods, is_on| pods.containers.set_image_registry_down(is_on))
+    switch_during_fault(fault, SharedEffect::RegistryDown, |pods, is_on| {
+        pods.containers.set_image_registry_down(is_on)
+    })
 }
 
 fn stop_backup_store(fault: &ActiveFault) -> WorldResult {
-    switch_during_fault(fault, |pods, is_on| {
+    switch_during_fault(fault, SharedEffect::StoreDown, |pods, is_on| {
         pods.store.away.store(is_on, Relaxed);
         pods.containers.set_store_volume_down(is_on);
     })
 }
 
 fn slow_down_backup_store(fault: &ActiveFault) -> WorldResult {
-    switch_during_fault(fault, |pods, is_on| pods.store.slow.store(is_on, Relaxed))
+    switch_during_fault(fault, SharedEffect::StoreSlow, |pods, is_on| {
+        pods.store.slow.store(is_on, Relaxed)
+    })
 }
 
-/// Calls `switch` with `true` now, and with `false` when the fault ends.
-fn switch_during_fault(fault: &ActiveFault, switch: fn(&PodAccess, bool)) -> WorldResult {
+/// Calls `switch` with `true` now, and with `false` when no fault holds `effect` any longer.
+fn switch_during_fault(
+    fault: &ActiveFault,
+    effect: SharedEffect,
+    switch: fn(&PodAccess, bool),
+) -> WorldResult {
     let pods = fault.pod_access()?.clone();
     switch(&pods, true);
-    fault.add_undo(move || switch(&pods, false));
+    fault.hold(effect, move || switch(&pods, false));
     Ok(())
 }

@@ -6,11 +6,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simulator::determinism::Seed;
+use tokio::time::{Instant, sleep_until};
 
 use super::{Fault, FaultLocation, World, operator::SUSPEND_OPERATOR};
 use crate::{
     targeting::FaultVictim,
-    world::{ActiveFault, WorldOperationError, WorldResult},
+    world::{ActiveFault, FaultState, SharedEffects, WorldOperationError, WorldResult},
 };
 
 /// How long the operator may need to catch up after a fault ends. This allows up to 8 s to reconnect its watches, plus
@@ -26,14 +27,25 @@ pub struct FaultInjector {
     stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
     counts: Mutex<BTreeMap<String, u64>>,
+    effects: SharedEffects,
+    /// When each API server fault is due to end, by its line. Used only where such a fault can block the caller.
+    api_fault_ends: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl FaultInjector {
     #[must_use]
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Arc<Self> {
         let namespace = namespace.to_owned();
-        let (active_faults, stale_until, counts) = Default::default();
-        Arc::new(Self { world, namespace, active_faults, stale_until, counts })
+        let (active_faults, stale_until, counts, effects, api_fault_ends) = Default::default();
+        Arc::new(Self {
+            world,
+            namespace,
+            active_faults,
+            stale_until,
+            counts,
+            effects,
+            api_fault_ends,
+        })
     }
 
     fn describe_for_trace(&self, fault: &Fault) -> String {
@@ -47,7 +59,8 @@ impl FaultInjector {
         fault.derive_seed(self.world.seed(), *count)
     }
 
-    /// Injects `fault` for `cluster`. `victim` is the targeted member, if the fault has one.
+    /// Injects `fault` for `cluster`. `victim` is the targeted member, if the fault has one. Returns the fault's
+    /// state immediately afterwards.
     ///
     /// # Errors
     /// [`WorldOperationError::CannotDo`] if this world does not support the fault.
@@ -56,13 +69,14 @@ impl FaultInjector {
         cluster: &str,
         fault: Fault,
         victim: Option<&FaultVictim>,
-    ) -> WorldResult {
+    ) -> WorldResult<FaultState> {
         let suffix = victim.map(|victim| format!(" ({victim})")).unwrap_or_default();
         self.record_in_trace(self.describe_for_trace(&fault) + &suffix);
         let (scope, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
         let mut active = ActiveFault::new(&self.world, scope, victim, lasts.duration(), fault.call);
         (active.delay, active.percent) = (fault.delay.duration(), fault.percent);
         active.seed = self.next_fault_seed(&fault);
+        active.effects = self.effects.clone();
         let active = Arc::new(active);
         self.active_faults.lock().push((fault, Arc::clone(&active)));
         let result = (fault.definition.inject)(&active).await;
@@ -73,14 +87,52 @@ impl FaultInjector {
             && !self.world.request_retry_timeout().is_zero()
         {
             // End the fault from a separate task: the caller may be blocked on the API server when it is due to end.
-            let injector = Arc::clone(self);
-            tokio::spawn(async move {
-                tokio::time::sleep(active.lasts).await;
-                // If this fails, the cleanup at the end of the run fails too and reports it.
-                let _ = injector.end_fault(&fault, None).await;
-            });
+            self.postpone_end(&fault, active.lasts);
+            tokio::spawn(Arc::clone(self).end_when_due(fault));
         }
-        result.map_err(|failed| self.add_error_context(failed, &fault))
+        result.map(|()| active.state()).map_err(|failed| self.add_error_context(failed, &fault))
+    }
+
+    /// Keeps an active `fault` from ending by itself within `lasts` from now. Only API server faults ever do.
+    pub fn postpone_end(&self, fault: &Fault, lasts: Duration) {
+        if fault.definition.place == FaultLocation::ApiServer {
+            self.api_fault_ends.lock().insert(fault.to_string(), Instant::now() + lasts);
+        }
+    }
+
+    async fn end_when_due(self: Arc<Self>, fault: Fault) {
+        let end = || self.api_fault_ends.lock().get(&fault.to_string()).copied();
+        while let Some(end) = end().filter(|end| *end > Instant::now()) {
+            sleep_until(end).await;
+        }
+        // If this fails, the cleanup at the end of the run fails too and reports it.
+        let _ = self.end_fault(&fault, None).await;
+    }
+
+    /// Whether an active `fault` on `victim` is in `state`.
+    #[must_use]
+    pub fn is_in_state(
+        &self,
+        fault: &Fault,
+        victim: Option<&FaultVictim>,
+        state: FaultState,
+    ) -> bool {
+        let expected = victim.cloned().unwrap_or_default();
+        let all = self.active_faults.lock();
+        all.iter()
+            .any(|(it, active)| it == fault && active.victim == expected && active.state() == state)
+    }
+
+    /// Extends the active faults to new pods, where the world cannot do so at the moment that it creates them.
+    ///
+    /// # Errors
+    /// Fails if a fault cannot be extended.
+    pub async fn follow_members(&self) -> WorldResult {
+        let all = self.active_faults.lock().clone();
+        for (_, active) in all {
+            active.run_upkeep().await?;
+        }
+        Ok(())
     }
 
     /// Ends `fault` on `victim` and undoes its effects. A scheduled operator kill that has not fired yet is cancelled.
@@ -97,7 +149,11 @@ impl FaultInjector {
             if fault.impairs_operator() {
                 *self.stale_until.lock() = self.world.clock().elapsed() + OPERATOR_RECOVERY_PERIOD;
             }
-            if let Err(why) = active.undo().await {
+            // The command that resumes a process may fail if that process is gone.
+            let is_gone = active.state() == FaultState::EndedEarly;
+            if let Err(why) = active.undo().await
+                && !is_gone
+            {
                 self.active_faults.lock().push((fault, active));
                 return Err(why);
             }

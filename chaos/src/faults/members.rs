@@ -2,15 +2,8 @@
 //!
 //! Invariant: each fault is temporary and loses no data that was on disk.
 
-use std::time::Duration;
-
-use simulator::etcd::Disk;
-
 use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
-use crate::world::{Ability, ActiveFault, NetworkFault, WorldResult};
-
-/// The fsync latency of a slow disk. Longer than etcd's election timeout of one second.
-const SLOW_FSYNC_DELAY: Duration = Duration::from_millis(1200);
+use crate::world::{Ability, ActiveFault, DiskFault, NetworkFault, WorldResult};
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
@@ -91,10 +84,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "makes each fsync take DELAY longer, as on a throttled or busy volume",
         needs: &[Ability::ImpairDisks],
         probability: 0.25,
-        inject: |it| {
-            let slow_down = |disk: &Disk| disk.set_extra_fsync_latency(it.delay);
-            ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
-        },
+        inject: |it| ready_future(impair_disks(it, DiskFault::SlowBy(it.delay))),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
@@ -103,10 +93,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "makes each fsync take 1.2 s, as on an overloaded disk or a volume that is out of \
                 burst credits",
         needs: &[Ability::ImpairDisks],
-        inject: |it| {
-            let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
-            ready_future(alter_disks(it, slow_down, Disk::reset_fsync_latency))
-        },
+        inject: |it| ready_future(impair_disks(it, DiskFault::Slow)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The member exits as soon as it has to write.
@@ -116,19 +103,11 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "leaves no free space on the member's disk, so etcd exits at its next write. This \
                 simulates a disk filled by log files or an uncompacted database",
         needs: &[Ability::ImpairDisks],
-        inject: |it| {
-            let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
-            ready_future(alter_disks(it, fill, free))
-        },
+        inject: |it| ready_future(impair_disks(it, DiskFault::Full)),
         ..DEFAULT_FAULT_DEFINITION
     },
 ];
 
-/// Calls `change` on each disk of the targeted member. When the fault ends, calls `undo` on the same disks, even if the
-/// member's pod has been deleted by then.
-fn alter_disks(fault: &ActiveFault, change: impl Fn(&Disk), undo: fn(&Disk)) -> WorldResult {
-    let disks = fault.pods()?.disks_of_pod(&fault.victim);
-    disks.iter().for_each(change);
-    fault.add_undo(move || disks.iter().for_each(undo));
-    Ok(())
+fn impair_disks(fault: &ActiveFault, effect: DiskFault) -> WorldResult {
+    fault.pods().map(|pods| pods.impair_disks(fault, effect))
 }

@@ -4,7 +4,11 @@
 //! selects it, and how to inject it into a [`World`]. The parser, help, campaigns and reports are all derived from
 //! these definitions.
 //!
-//! Invariant: a fault that a world does not support is rejected by name, never skipped.
+//! Invariants:
+//! - A fault that a world does not support is rejected by name, never skipped.
+//! - The end of one fault never undoes another. An on/off effect is held with [`ActiveFault::hold`]. An effect with an
+//!   amount is derived from all active faults, and the strongest wins.
+//! - A fault that does less than its line says reports that in its [`FaultState`](crate::world::FaultState).
 //!
 //! | module | faults of |
 //! |---|---|

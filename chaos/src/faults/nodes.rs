@@ -24,7 +24,7 @@ use super::{
 use crate::{
     inspect::{ignore_not_found_or_conflict, kubernetes_error, pods},
     targeting::FaultVictim,
-    world::{Ability, ActiveFault, WorldOperationError, WorldResult},
+    world::{Ability, ActiveFault, FaultState, SharedEffect, WorldOperationError, WorldResult},
 };
 
 /// As in `kubectl drain`.
@@ -167,6 +167,9 @@ async fn evict_members_on_node(fault: &ActiveFault) -> WorldResult<bool> {
 /// Continues in the background, so that the scenario and its checks go on during the drain.
 async fn drain_and_power_off_node(fault: &ActiveFault) -> WorldResult {
     let part = Arc::new(part_on_node(fault, &fault.victim.node));
+    part.set_state(FaultState::Waiting);
+    let progress = Arc::clone(&part);
+    fault.waits_until(move || progress.state() == FaultState::InEffect);
     let (stop, stopped) = watch::channel(false);
     let drain = drain_then_power_off(Arc::clone(&part), stopped).boxed().shared();
     let running = drain.clone();
@@ -197,6 +200,7 @@ async fn drain_then_power_off(
         () = stopped.wait_for(|it| *it).map(drop) => return Ok(()),
         _ = timeout(DRAIN_TIMEOUT, drain) => {}
     }
+    fault.set_state(FaultState::InEffect);
     fault.world.power(&fault, NodePowerState::Off).await
 }
 
@@ -219,16 +223,15 @@ async fn power_off_nodes(fault: &ActiveFault, is_hit: impl Fn(&str) -> bool) -> 
     Ok(())
 }
 
-/// Returns a fault like `whole` that hits `node`, and has its own undo steps.
 fn part_on_node(whole: &ActiveFault, node: &str) -> ActiveFault {
-    let victim = FaultVictim { node: node.to_owned(), ..whole.victim.clone() };
-    let scope = (whole.namespace.as_str(), whole.cluster.as_str());
-    ActiveFault::new(&whole.world, scope, Some(&victim), whole.lasts, whole.call)
+    whole.part(&FaultVictim { node: node.to_owned(), ..whole.victim.clone() })
 }
 
 async fn cordon_node(fault: &ActiveFault) -> WorldResult {
     let (kube, node) = (fault.world.kube(), fault.victim.node.clone());
-    fault.add_async_undo(move || set_unschedulable(kube.clone(), node.clone(), false));
+    let effect = SharedEffect::NodeCordoned(node.clone());
+    fault
+        .hold_with_async_undo(effect, move || set_unschedulable(kube.clone(), node.clone(), false));
     set_unschedulable(fault.world.kube(), fault.victim.node.clone(), true).await
 }
 

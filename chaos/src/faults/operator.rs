@@ -14,7 +14,8 @@ use super::{
 use crate::{
     targeting::OperatorKillTiming,
     world::{
-        Ability, ActiveFault, WorldOperationError, WorldResult, coverage_key_for_operator_kill,
+        Ability, ActiveFault, FaultState, SharedEffect, WorldOperationError, WorldResult,
+        coverage_key_for_operator_kill,
     },
 };
 
@@ -53,7 +54,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         syntax: "kill the operator",
         cause: "kills the operator process, as in a crash, upgrade or eviction. The operator \
                 restarts after a short delay",
-        inject: |it| it.world.kill_operator(),
+        inject: |it| Box::pin(kill_operator(it)),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
@@ -105,6 +106,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
+async fn kill_operator(fault: &ActiveFault) -> WorldResult {
+    // The restart after the kill would end the other fault.
+    if fault.effects.is_held(&SharedEffect::OperatorStopped) {
+        fault.set_state(FaultState::NoEffect);
+        return Ok(());
+    }
+    fault.world.kill_operator().await
+}
+
 fn run_second_operator(
     fault: &ActiveFault,
     rewriter: Option<Arc<dyn OutgoingCallInterceptor>>,
@@ -134,7 +144,9 @@ pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
 
 fn schedule_operator_kill(fault: &ActiveFault, timing: OperatorKillTiming) -> WorldResult {
     let (interceptor, (nth, call)) = (Arc::clone(fault.interceptor()?), fault.call);
-    interceptor.schedule_operator_kill(timing, nth, call);
-    fault.add_undo(move || interceptor.cancel_operator_kills());
+    let id = interceptor.schedule_operator_kill(timing, nth, call);
+    let for_undo = Arc::clone(&interceptor);
+    fault.add_undo(move || for_undo.cancel_operator_kill(id));
+    fault.waits_until(move || !interceptor.is_operator_kill_pending(id));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! A race in etcd's peer transport, after which the leader counts a healthy member as disconnected.
 
 use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
-use crate::world::Ability;
+use crate::world::{Ability, FaultState};
 
 pub(super) static FAULTS: &[FaultDefinition] = &[FaultDefinition {
     name: "mark as inactive",
@@ -17,6 +17,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[FaultDefinition {
     },
     inject: |it| {
         let marked = it.pods().map(|pods| pods.runtime.mark_inactive_on_leader(&it.victim.uid));
+        if matches!(marked, Ok(false)) {
+            it.set_state(FaultState::NoEffect);
+        }
         ready_future(marked.map(drop))
     },
     ..DEFAULT_FAULT_DEFINITION

@@ -1,8 +1,7 @@
 //! One-off faults of member pods, their processes and their data. Recovery is left to Kubernetes and the operator.
 //!
-//! Pods are deleted with a UID precondition, and a pod that is already gone is not an error.
+//! Pods are deleted with a UID precondition, and a pod that is already gone leaves the fault without effect.
 
-use futures::TryFutureExt as _;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api, Client, Error,
@@ -14,7 +13,7 @@ use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, bit_flip, ready_future};
 use crate::{
     inspect::{claims, ignore_not_found_or_conflict, kubernetes_error},
     targeting::FaultDamageKind,
-    world::{Ability, ActiveFault, VolumeDamage, WorldOperationError, WorldResult},
+    world::{Ability, ActiveFault, FaultState, VolumeDamage, WorldOperationError, WorldResult},
 };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -39,8 +38,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "deletes the pod and its PVC, so the member loses its data. This simulates a \
                 manual reset of the member or the replacement of a local disk",
         destroys_data: true,
-        // Delete the PVCs first, so that they disappear as soon as the pod releases them.
-        inject: |it| Box::pin(delete_victim_pvcs(it).and_then(move |_| delete_pod(it))),
+        inject: |it| Box::pin(delete_pod_and_pvcs(it)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The PVC stays in Terminating while the pod uses it.
@@ -118,12 +116,19 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
                 when the container exceeds its memory limit",
         needs: &[Ability::OomKill],
         is_drawn: false,
-        inject: |it| {
-            ready_future(it.pod_access().map(|pods| pods.containers.oom_kill(&it.victim.pod)))
-        },
+        inject: |it| ready_future(oom_kill(it)),
         ..DEFAULT_FAULT_DEFINITION
     },
 ];
+
+fn oom_kill(fault: &ActiveFault) -> WorldResult {
+    let containers = &fault.pod_access()?.containers;
+    match containers.running_container(&fault.victim.pod) {
+        Some(_) => containers.oom_kill(&fault.victim.pod),
+        None => fault.set_state(FaultState::NoEffect),
+    }
+    Ok(())
+}
 
 async fn delete_pod(fault: &ActiveFault) -> WorldResult {
     let pods: Api<Pod> = Api::namespaced(fault.world.kube(), &fault.namespace);
@@ -131,12 +136,32 @@ async fn delete_pod(fault: &ActiveFault) -> WorldResult {
     let same_uid = Preconditions { uid: Some(victim.uid.clone()), resource_version: None };
     let only_this = DeleteParams::default().preconditions(same_uid);
     let deleted = pods.delete(&victim.pod, &only_this).await.map(drop);
+    if deleted.is_err() {
+        fault.set_state(FaultState::NoEffect);
+    }
     ignore_not_found_or_conflict(deleted)
         .map_err(|error| kubernetes_error(&format!("delete pod {}", victim.pod), error))
 }
 
 async fn delete_victim_pvcs(fault: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
-    claims::delete_pvcs_of_pod(fault.world.kube(), &fault.namespace, &fault.victim.pod).await
+    let deleted =
+        claims::delete_pvcs_of_pod(fault.world.kube(), &fault.namespace, &fault.victim.pod).await?;
+    if deleted.is_empty() {
+        fault.set_state(FaultState::NoEffect);
+    }
+    Ok(deleted)
+}
+
+async fn delete_pod_and_pvcs(fault: &ActiveFault) -> WorldResult {
+    // Delete the PVCs first, so that they disappear as soon as the pod releases them.
+    let had_pvcs = !delete_victim_pvcs(fault).await?.is_empty();
+    // A pod without a PVC loses its data with the deletion, so either step is an effect.
+    fault.set_state(FaultState::InEffect);
+    delete_pod(fault).await?;
+    if had_pvcs {
+        fault.set_state(FaultState::InEffect);
+    }
+    Ok(())
 }
 
 async fn force_delete_claims(fault: &ActiveFault) -> WorldResult {
@@ -163,5 +188,10 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
 
 async fn damage_volumes_and_kill(fault: &ActiveFault, damage: VolumeDamage) -> WorldResult {
     fault.world.damage_volumes(fault, damage).await?;
-    fault.world.kill(fault).await
+    kill_if_running(fault).await
+}
+
+/// Kills the member as a step of a fault that also has an effect if no process is running.
+pub(super) async fn kill_if_running(fault: &ActiveFault) -> WorldResult {
+    fault.world.kill(&fault.part(&fault.victim)).await
 }

@@ -4,11 +4,16 @@ use std::collections::BTreeMap;
 
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, ready_future};
+use super::{
+    DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, pods::kill_if_running, ready_future,
+};
 use crate::{
     Observation,
     targeting::{FaultDamageKind, FaultTarget, FaultVictim},
-    world::{Ability, ActiveFault, BackupStoreFile, PodAccess, World, WorldResult, volume_error},
+    world::{
+        Ability, ActiveFault, BackupStoreFile, FaultState, PodAccess, World, WorldResult,
+        volume_error,
+    },
 };
 
 const DEFAULTS_FOR_BACKUP_FILE_FAULTS: FaultDefinition = FaultDefinition {
@@ -81,7 +86,7 @@ fn can_roll_back_volume(world: &dyn World, observed: &Observation, victim: &Faul
 
 async fn roll_back_volume(fault: &ActiveFault) -> WorldResult {
     let snapshots = fault.pod_access()?.rollbacks_of_pod(&fault.victim.pod);
-    fault.world.kill(fault).await?;
+    kill_if_running(fault).await?;
     let chosen = snapshots.choose(&mut fault.seed.stream("snapshot"));
     chosen.map_or(Ok(()), |roll_back| roll_back().map_err(volume_error))
 }
@@ -99,6 +104,8 @@ fn remove_random_backup_object(fault: &ActiveFault) -> WorldResult<Option<Backup
         object.remove();
         let message = format!("removed {} from the backup store", object.key);
         fault.kubernetes()?.trace().record("fault", message);
+    } else {
+        fault.set_state(FaultState::NoEffect);
     }
     Ok(chosen)
 }

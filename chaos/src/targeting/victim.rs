@@ -200,20 +200,6 @@ fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
     FaultVictim { pod: pod.name.clone(), uid: pod.uid.clone(), node: pod.node.clone(), peer: None }
 }
 
-impl FaultVictim {
-    /// Looks up this victim's pod again by name, and returns a copy with the pod's current details, such as its UID.
-    /// Does the same for [`Self::peer`]. Returns `None` if either pod is missing or not running.
-    #[must_use]
-    pub fn with_refreshed_pod_details(&self, observed: &Observation) -> Option<Self> {
-        let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
-        let peer = match &self.peer {
-            Some(peer) => Some(Box::new(peer.with_refreshed_pod_details(observed)?)),
-            None => None,
-        };
-        Some(Self { peer, ..victim_from_pod(pod) })
-    }
-}
-
 impl fmt::Display for FaultVictim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.pod)?;

@@ -1,4 +1,4 @@
-//! An injected fault: its target and the steps that undo it.
+//! An injected fault: its target, whether it is in effect, and the steps that undo it.
 //!
 //! Invariants: undo steps are registered before the fault starts, so that an interrupted run can still clean up.
 
@@ -7,7 +7,10 @@ use std::{future::Future, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
-use super::{OperatorInterceptor, PodAccess, SimPods, World, WorldResult, unsupported_error};
+use super::{
+    OperatorInterceptor, PodAccess, SharedEffect, SharedEffects, SimPods, World, WorldResult,
+    unsupported_error,
+};
 use crate::targeting::{FaultVictim, OperatorCall};
 
 /// A fault that is being injected, with its target and the steps that undo it.
@@ -25,11 +28,28 @@ pub struct ActiveFault {
     /// The operator call at which the fault fires. For example, `(2, Write)` is the operator's second write from now.
     pub call: (u32, OperatorCall),
     pub seed: Seed,
-    ends: Mutex<Vec<UndoStep>>,
+    /// The on/off effects of all faults of the run.
+    pub effects: SharedEffects,
+    ends: Mutex<Vec<FaultStep>>,
+    upkeep: Mutex<Option<FaultStep>>,
+    state: Mutex<Box<dyn Fn() -> FaultState + Send>>,
 }
 
-/// A step that undoes a fault. It may be retried.
-type UndoStep = Arc<dyn Fn() -> BoxFuture<WorldResult> + Send + Sync>;
+/// Whether an injected fault does what its scenario line says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FaultState {
+    InEffect,
+    /// The fault found nothing to act on, such as a process to kill.
+    NoEffect,
+    /// The fault has not taken effect yet. For example, it waits for a call of the operator.
+    Waiting,
+    /// What the fault acted on is gone, such as a paused process that was killed.
+    EndedEarly,
+}
+
+/// A step that undoes or maintains a fault. It may run more than once.
+type FaultStep = Arc<dyn Fn() -> BoxFuture<WorldResult> + Send + Sync>;
 
 impl ActiveFault {
     pub(crate) fn new(
@@ -49,8 +69,78 @@ impl ActiveFault {
             percent: 0,
             call,
             seed: world.seed(),
+            effects: SharedEffects::default(),
             ends: Mutex::default(),
+            upkeep: Mutex::default(),
+            state: Mutex::new(Box::new(|| FaultState::InEffect)),
         }
+    }
+
+    /// Returns a fault like this one that hits `victim`, and has its own state and undo steps.
+    pub(crate) fn part(&self, victim: &FaultVictim) -> Self {
+        let scope = (self.namespace.as_str(), self.cluster.as_str());
+        let part = Self::new(&self.world, scope, Some(victim), self.lasts, self.call);
+        Self { effects: self.effects.clone(), ..part }
+    }
+
+    /// Holds `effect` while this fault lasts. `undo` runs only if no other fault holds it when this one ends.
+    pub fn hold(&self, effect: SharedEffect, undo: impl Fn() + Send + Sync + 'static) {
+        self.hold_with_async_undo(effect, move || {
+            undo();
+            std::future::ready(Ok(()))
+        });
+    }
+
+    pub fn hold_with_async_undo<F>(
+        &self,
+        effect: SharedEffect,
+        undo: impl Fn() -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = WorldResult> + Send + 'static,
+    {
+        let (effects, holder) = (self.effects.clone(), self.effects.hold(effect.clone()));
+        self.add_async_undo(move || {
+            let undoing = effects.release(&effect, holder).then(&undo);
+            async move {
+                match undoing {
+                    Some(undoing) => undoing.await,
+                    None => Ok(()),
+                }
+            }
+        });
+    }
+
+    pub fn set_state(&self, state: FaultState) {
+        *self.state.lock() = Box::new(move || state);
+    }
+
+    /// Makes the fault count as [`FaultState::Waiting`] while `has_begun` returns false.
+    pub fn waits_until(&self, has_begun: impl Fn() -> bool + Send + 'static) {
+        *self.state.lock() =
+            Box::new(move || if has_begun() { FaultState::InEffect } else { FaultState::Waiting });
+    }
+
+    /// Makes the fault count as [`FaultState::EndedEarly`] once `is_over` returns true.
+    pub fn ends_early_if(&self, is_over: impl Fn() -> bool + Send + 'static) {
+        *self.state.lock() =
+            Box::new(move || if is_over() { FaultState::EndedEarly } else { FaultState::InEffect });
+    }
+
+    pub(crate) fn state(&self) -> FaultState {
+        self.state.lock()()
+    }
+
+    /// Sets a step that runs at each observation while the fault lasts, to extend the fault to new pods.
+    pub fn set_upkeep<F>(&self, upkeep: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = WorldResult> + Send + 'static,
+    {
+        *self.upkeep.lock() = Some(Arc::new(move || Box::pin(upkeep())));
+    }
+
+    pub(crate) async fn run_upkeep(&self) -> WorldResult {
+        let Some(upkeep) = self.upkeep.lock().clone() else { return Ok(()) };
+        upkeep().await
     }
 
     pub fn add_undo(&self, undo: impl Fn() + Send + Sync + 'static) {

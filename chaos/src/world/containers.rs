@@ -2,9 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use simulator::runtime::SimRuntime;
+use simulator::{kubernetes::runtime::ContainerId, runtime::SimRuntime};
 
 use super::{NAMESPACE, Volume};
+
+/// What a bit flip writes first if the simulated database is empty, because the flip needs a row to corrupt.
+const BIT_FLIP_TARGET: (&str, &str) = ("scenarios/bit-flip", "0");
 
 /// A running etcd member, as seen without asking it over the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +35,9 @@ pub trait Containers: Send + Sync {
 
     fn running_member(&self, pod_uid: &str) -> Option<RunningMember>;
 
+    /// Returns the container that runs the pod's program. Each restart has a new ID.
+    fn running_container(&self, pod: &str) -> Option<ContainerId>;
+
     fn oom_kill(&self, pod: &str);
 
     fn set_image_registry_down(&self, is_down: bool);
@@ -40,9 +46,7 @@ pub trait Containers: Send + Sync {
     fn set_store_volume_down(&self, _is_down: bool) {}
 
     /// Returns the key and value that [`Self::flip_database_bit`] corrupts, if they must be written first.
-    fn bit_flip_target(&self) -> Option<(&'static str, &'static str)> {
-        None
-    }
+    fn bit_flip_target(&self, pod: &str) -> Option<(&'static str, &'static str)>;
 
     /// Flips a bit in the database of the pod's member, in data that no client reads. Returns whether it did.
     fn flip_database_bit(&self, pod: &str) -> bool;
@@ -64,6 +68,10 @@ impl Containers for SimRuntime {
         Some(RunningMember::new(status.cluster, status.id, status.applied, members.collect()))
     }
 
+    fn running_container(&self, pod: &str) -> Option<ContainerId> {
+        self.running_main_container_id(NAMESPACE, pod)
+    }
+
     fn oom_kill(&self, pod: &str) {
         self.oom_kill_if_running(NAMESPACE, pod);
     }
@@ -72,8 +80,12 @@ impl Containers for SimRuntime {
         self.set_registry_down(is_down);
     }
 
+    fn bit_flip_target(&self, pod: &str) -> Option<(&'static str, &'static str)> {
+        self.has_empty_database(NAMESPACE, pod).then_some(BIT_FLIP_TARGET)
+    }
+
     fn flip_database_bit(&self, pod: &str) -> bool {
-        self.corrupt_database(NAMESPACE, pod)
+        !self.has_empty_database(NAMESPACE, pod) && self.corrupt_database(NAMESPACE, pod)
     }
 
     fn serves_flipped_bit(&self, pod: &str) -> bool {

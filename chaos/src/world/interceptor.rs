@@ -60,6 +60,7 @@ struct InstalledFaultRule {
 }
 
 struct ScheduledOperatorKill {
+    id: u64,
     timing: OperatorKillTiming,
     left: u32,
     call: OperatorCall,
@@ -94,18 +95,26 @@ impl OperatorInterceptor {
         self.state.lock().situations.clone()
     }
 
-    /// Kills the operator just before or after its `nth` call of this kind, counted from now.
+    /// Kills the operator just before or after its `nth` call of this kind, counted from now. Returns the kill's ID.
     pub(crate) fn schedule_operator_kill(
         &self,
         timing: OperatorKillTiming,
         nth: u32,
         call: OperatorCall,
-    ) {
-        self.state.lock().kills.push(ScheduledOperatorKill { timing, left: nth, call });
+    ) -> u64 {
+        let mut state = self.state.lock();
+        state.last_id += 1;
+        let id = state.last_id;
+        state.kills.push(ScheduledOperatorKill { id, timing, left: nth, call });
+        id
     }
 
-    pub(crate) fn cancel_operator_kills(&self) {
-        self.state.lock().kills.clear();
+    pub(crate) fn is_operator_kill_pending(&self, id: u64) -> bool {
+        self.state.lock().kills.iter().any(|it| it.id == id)
+    }
+
+    pub(crate) fn cancel_operator_kill(&self, id: u64) {
+        self.state.lock().kills.retain(|it| it.id != id);
     }
 
     /// Adds a `rule` that decides whether to disturb each call to the API server. Its `bool` argument is true for every

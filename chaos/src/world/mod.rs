@@ -8,11 +8,13 @@ mod ability;
 mod active_fault;
 mod calls;
 mod containers;
+mod disks;
 mod interceptor;
 mod neighbours;
 mod pod_access;
 mod pod_volumes;
 mod pods;
+mod shared_effects;
 mod store;
 mod store_objects;
 mod under_test;
@@ -22,7 +24,7 @@ mod write_rate;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-pub use active_fault::ActiveFault;
+pub use active_fault::{ActiveFault, FaultState};
 use async_trait::async_trait;
 use etcd_client::Client;
 pub(crate) use interceptor::STALE_READ_COUNTER_NAME;
@@ -33,6 +35,7 @@ use simulator::{
     net::BoxFuture, s3::S3, world::World as Kubernetes,
 };
 
+pub(crate) use self::disks::DiskFault;
 pub(crate) use self::store_objects::BackupStoreFile;
 pub(crate) use self::volume::volume_error;
 pub use self::{
@@ -42,6 +45,7 @@ pub use self::{
     neighbours::{NEIGHBOUR_NAME_PREFIX, NEIGHBOUR_NAMESPACE},
     pod_access::{BACKUP_BUCKET_NAME, PodAccess, S3_HOST, S3_PORT},
     pods::SimPods,
+    shared_effects::{SharedEffect, SharedEffects},
     store::BackupStoreFaults,
     under_test::{ExternalOperatorProcess, OPERATOR_RESTART_DELAY, OperatorUnderTest},
     volume::{Volume, VolumeRollback},
@@ -78,7 +82,8 @@ pub enum VolumeDamage {
 
 /// The environment that a scenario runs in: Kubernetes, etcd, the operator and the user's machine.
 ///
-/// A method that injects a fault must register its undo step on the [`ActiveFault`] before it breaks anything.
+/// A method that injects a fault must register its undo step on the [`ActiveFault`] before it breaks anything. That
+/// step must leave the effects of other active faults in place.
 #[async_trait]
 pub trait World: Send + Sync {
     /// Returns the name that selects this world on the command line.
@@ -228,6 +233,9 @@ pub trait World: Send + Sync {
     /// Damages the volumes that the member's pod mounts.
     async fn damage_volumes(&self, fault: &ActiveFault, damage: VolumeDamage) -> WorldResult {
         let volumes = fault.pod_access()?.volumes_of_pod(&fault.victim.pod);
+        if volumes.is_empty() {
+            fault.set_state(FaultState::NoEffect);
+        }
         let damaged = volumes.iter().try_for_each(|volume| match damage {
             VolumeDamage::Wipe => volume.wipe(),
             VolumeDamage::CorruptLogs => volume.corrupt_logs(),
@@ -241,7 +249,7 @@ pub trait World: Send + Sync {
     }
 
     /// Drops or delays the targeted member's packets. If the fault names a second member, only the link between the two
-    /// is affected.
+    /// is affected. The fault also covers pods that are created later, including the member's own.
     async fn impair_network(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
         Err(unsupported_error(""))
     }

@@ -3,16 +3,21 @@
 
 use std::{io, sync::Arc};
 
-use simulator::{etcd::Disk, net::SimNet, runtime::SimRuntime, world::SimWorld};
+use parking_lot::Mutex;
+use simulator::{net::SimNet, runtime::SimRuntime, world::SimWorld};
 
-use super::{BackupStoreFaults, PodAccess, pod_volumes::pod_volume_names};
-use crate::targeting::FaultVictim;
+use super::{
+    ActiveFault, BackupStoreFaults, NAMESPACE, PodAccess,
+    disks::{DiskFault, DiskFaults},
+    pod_volumes::pod_volume_names,
+};
 
 pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
     pub store: BackupStoreFaults,
     pub access: PodAccess,
+    disks: Arc<Mutex<DiskFaults>>,
 }
 
 impl SimPods {
@@ -21,13 +26,28 @@ impl SimPods {
         let store = BackupStoreFaults::default();
         sim.set_wrapper_for_agent_volumes(store.volume_wrapper_that_injects_faults());
         let access = PodAccess::new(sim.world.clone(), Arc::new(sim.pods.clone()), store.clone());
-        Self { runtime: sim.pods.clone(), net, store, access }
+        let disks = Arc::new(Mutex::new(DiskFaults::default()));
+        let faults = Arc::clone(&disks);
+        sim.pods.on_volume_mounted(move |pod, volume, disk| {
+            if pod.namespace == NAMESPACE {
+                faults.lock().cover(&pod.name, volume, disk);
+            }
+        });
+        Self { runtime: sim.pods.clone(), net, store, access, disks }
     }
 
-    #[must_use]
-    pub(crate) fn disks_of_pod(&self, member: &FaultVictim) -> Vec<Disk> {
-        let volumes = pod_volume_names(&self.access.world, &member.pod);
-        volumes.iter().filter_map(|volume| self.runtime.persistent_volume_disk(volume)).collect()
+    /// Applies `effect` to the present and future volumes of the targeted member, until `fault` ends.
+    pub(crate) fn impair_disks(&self, fault: &ActiveFault, effect: DiskFault) {
+        let pod = &fault.victim.pod;
+        let id = self.disks.lock().add(pod, effect);
+        let (for_undo, disks) = (Arc::clone(&self.disks), Arc::clone(&self.disks));
+        fault.add_undo(move || for_undo.lock().remove(id));
+        fault.waits_until(move || disks.lock().covers_a_disk(id));
+        for volume in pod_volume_names(&self.access.world, pod) {
+            if let Some(disk) = self.runtime.persistent_volume_disk(&volume) {
+                self.disks.lock().cover(pod, &volume, &disk);
+            }
+        }
     }
 
     /// See [`PodAccess::start_s3`].

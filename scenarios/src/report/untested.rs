@@ -42,6 +42,12 @@ pub enum UntestedFaultReason {
     LastedNoTime,
     NothingExpected,
     HitNobody,
+    /// The injection failed, or found nothing to act on.
+    HadNoEffect,
+    /// The fault still waited for its moment when it ended, such as a call of the operator.
+    NeverTookEffect,
+    /// The process or pod that the fault acted on was gone before the fault's duration was over.
+    EndedEarly,
     /// A randomly generated action or expectation was skipped, because the cluster's state did not allow it.
     Skipped,
     /// The operator rejected an edit of the spec, and the scenario did not expect that.
@@ -84,6 +90,13 @@ impl fmt::Display for UntestedFault {
                 "had no time to take effect because `heal everything` followed immediately"
             }
             UntestedFaultReason::HitNobody => "found no target when it was due",
+            UntestedFaultReason::HadNoEffect => "had no effect (see the timeline for the reason)",
+            UntestedFaultReason::NeverTookEffect => {
+                "ended before it took effect, because the call, pod or step that it waited for never came"
+            }
+            UntestedFaultReason::EndedEarly => {
+                "ended early, because the process or pod that it acted on is gone"
+            }
             UntestedFaultReason::Skipped => "was skipped (see the timeline for the reason)",
             UntestedFaultReason::NothingExpected => {
                 "was not tested because it had no time to take effect. Add an `expect` or `wait` \

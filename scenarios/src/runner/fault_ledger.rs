@@ -1,5 +1,5 @@
 //! Tracks which faults a run has injected and tested, so that a passing run can report the others. A fault is untested if
-//! it never started, found no member to hit, was ended immediately, or was not followed by an expectation.
+//! it never started, had no effect, ended early, or was not followed by an expectation.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,9 +8,7 @@ use chaos::{Observation, faults::Fault, targeting::ClusterStateAtFault};
 use super::{OBSERVE_INTERVAL, schedule::FaultSchedule};
 use crate::report::{
     UntestedFault,
-    UntestedFaultReason::{
-        self, CalledOff, HitNobody, LastedNoTime, NothingExpected, RunWasOver, Skipped,
-    },
+    UntestedFaultReason::{self, CalledOff, LastedNoTime, NothingExpected, RunWasOver, Skipped},
 };
 
 #[derive(Default)]
@@ -47,8 +45,8 @@ impl FaultLedger {
         self.record_untested_faults(young, LastedNoTime);
     }
 
-    pub(super) fn record_fault_without_target(&mut self, fault: &Fault) {
-        self.record_untested_faults(vec![fault.to_string()], HitNobody);
+    pub(super) fn record_untested_fault(&mut self, fault: &Fault, reason: UntestedFaultReason) {
+        self.record_untested_faults(vec![fault.to_string()], reason);
     }
 
     /// Returns the faults that never triggered or were never checked. Call at the end of a passing run.

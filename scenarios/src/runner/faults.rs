@@ -13,7 +13,7 @@ use chaos::{
     faults::{Fault, FaultLocation, ScheduledFault, node_zones},
     targeting::{FaultTarget, FaultTrigger, FaultVictim},
     world::{
-        World,
+        FaultState, World,
         WorldOperationError::{self, CannotDo, Etcd, Kubernetes},
     },
 };
@@ -21,7 +21,12 @@ use chaos::{
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, schedule::UnhealedFault};
 use crate::{
     client::User,
-    report::{TimelineEntrySource, Verdict, run::DiagramMarkerKind},
+    report::{
+        TimelineEntrySource, UntestedFault,
+        UntestedFaultReason::{self, EndedEarly, HadNoEffect, HitNobody, NeverTookEffect},
+        Verdict,
+        run::DiagramMarkerKind,
+    },
     scenario::Cluster,
 };
 
@@ -72,7 +77,7 @@ impl ScenarioRun<'_> {
 
     async fn process_due_faults(&mut self) -> StepResult {
         self.heal_expired_faults().await?;
-        self.move_network_faults_to_new_pods().await?;
+        self.user.faults.follow_members().await?;
         let now = self.user.elapsed();
         for fault in self.faults.take_due(now, self.last.as_ref()) {
             self.start_fault(fault, false).await?;
@@ -80,18 +85,16 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Reapplies each pod-to-pod network fault after one of its pods is replaced. Otherwise the fault would end early.
-    async fn move_network_faults_to_new_pods(&mut self) -> StepResult {
-        let Some(observed) = &self.last else { return Ok(()) };
-        for (fault, before, now) in self.faults.retarget_faults_to_replacement_pods(observed) {
-            self.add_fault_note(format!(
-                "fault: a pod was replaced, and `{fault}` continues on the new pod. The fault \
-                 affects {now}"
-            ));
-            self.user.faults.end_fault(&fault, Some(&before)).await?;
-            self.user.faults.start_fault(&self.scenario.cluster.name, fault, Some(&now)).await?;
+    /// Returns the faults that the run has not tested. Call at the end of a passing run.
+    pub(super) fn take_untested_faults(&mut self) -> Vec<UntestedFault> {
+        let active = self.faults.active_faults();
+        let found: Vec<_> = active
+            .filter_map(|it| Some((it.fault, shortfall(self.user, self.last.as_ref(), it)?)))
+            .collect();
+        for (fault, reason) in found {
+            self.record_untested_fault(&fault, reason);
         }
-        Ok(())
+        self.fault_ledger.take_untested_faults(&self.faults)
     }
 
     fn add_fault_note(&mut self, message: String) {
@@ -99,7 +102,16 @@ impl ScenarioRun<'_> {
     }
 
     async fn heal_expired_faults(&mut self) -> StepResult {
+        self.heal_faults_that_ended_early().await?;
         for lasting in self.faults.take_expired(self.user.elapsed()) {
+            self.heal_fault(lasting).await?;
+        }
+        Ok(())
+    }
+
+    async fn heal_faults_that_ended_early(&mut self) -> StepResult {
+        let (user, observed) = (self.user, self.last.as_ref());
+        for lasting in self.faults.take_if(|it| shortfall(user, observed, it) == Some(EndedEarly)) {
             self.heal_fault(lasting).await?;
         }
         Ok(())
@@ -133,6 +145,8 @@ impl ScenarioRun<'_> {
     }
 
     async fn start_fault(&mut self, fault: Fault, must_inject: bool) -> StepResult {
+        // Otherwise this fault could be taken for an extension of one that has just ended early.
+        self.heal_faults_that_ended_early().await?;
         let Some(target) = fault.target() else {
             let (world, nothing) = (&*self.user.world, Observation::default());
             let observed = self.last.as_ref().unwrap_or(&nothing);
@@ -161,7 +175,8 @@ impl ScenarioRun<'_> {
         self.add_fault_note(format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
         self.faults.count_fault_injection(&fault);
-        if self.faults.extend_fault_if_active(&fault, victim.as_ref(), now) {
+        if let Some(active) = self.faults.extend_fault_if_active(&fault, victim.as_ref(), now) {
+            self.user.faults.postpone_end(&active.fault, active.until.saturating_sub(now));
             return Ok(());
         }
         if self.is_unscripted {
@@ -169,7 +184,8 @@ impl ScenarioRun<'_> {
         }
         self.checks.record_fault(&fault, self.user.elapsed());
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
-        match self.user.faults.start_fault(&cluster.name, fault, victim.as_ref()).await {
+        let state = match self.user.faults.start_fault(&cluster.name, fault, victim.as_ref()).await
+        {
             Err(CannotDo { what, .. }) if self.is_soak => {
                 self.events.add_note(format!(
                     "skipped a fault, because this test environment cannot {what}"
@@ -180,14 +196,19 @@ impl ScenarioRun<'_> {
                 if !must_inject && !world.request_retry_timeout().is_zero() =>
             {
                 self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
-                return Ok(());
+                return self.abandon_fault(&fault, victim.as_ref()).await;
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.is_unscripted => {
                 self.add_fault_note(format!("fault: skipped, {failed}"));
-                self.record_fault_without_target(&fault);
-                return Ok(());
+                return self.abandon_fault(&fault, victim.as_ref()).await;
             }
             done => done?,
+        };
+        let lacks_traffic =
+            fault.client_traffic_multiplier().is_some() && self.scenario.traffic.is_none();
+        if state == FaultState::NoEffect || lacks_traffic {
+            self.add_fault_note(format!("fault: `{fault}` found nothing to act on{suffix}"));
+            return self.abandon_fault(&fault, victim.as_ref()).await;
         }
         self.fault_ledger.record_injection(&fault, self.last.as_ref());
         let about =
@@ -195,6 +216,16 @@ impl ScenarioRun<'_> {
         self.events.mark(about, fault.to_string(), victim.as_ref().map(|it| it.pod.clone()));
         self.faults.record_start(fault, victim, now);
         Ok(())
+    }
+
+    /// Records a fault as untested, and undoes the part of it that was injected.
+    async fn abandon_fault(&mut self, fault: &Fault, victim: Option<&FaultVictim>) -> StepResult {
+        self.record_untested_fault(fault, HadNoEffect);
+        match self.user.faults.end_fault(fault, victim).await {
+            // The cleanup at the end of the run tries again.
+            Ok(()) | Err(Kubernetes { .. }) => Ok(()),
+            Err(failed) => Err(failed.into()),
+        }
     }
 
     async fn choose_victims(
@@ -232,9 +263,9 @@ impl ScenarioRun<'_> {
     }
 
     /// Does nothing in a soak run, to limit memory use.
-    fn record_fault_without_target(&mut self, fault: &Fault) {
+    fn record_untested_fault(&mut self, fault: &Fault, reason: UntestedFaultReason) {
         if !self.is_soak {
-            self.fault_ledger.record_fault_without_target(fault);
+            self.fault_ledger.record_untested_fault(fault, reason);
         }
     }
 
@@ -251,13 +282,17 @@ impl ScenarioRun<'_> {
         if must_inject && !fault.has_random_target() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
-        self.record_fault_without_target(&fault);
+        self.record_untested_fault(&fault, HitNobody);
         Ok(())
     }
 
     async fn heal_fault(&mut self, injected: UnhealedFault) -> StepResult {
         let (fault, victim) = (&injected.fault, injected.victim.as_ref());
         let now = self.user.elapsed();
+        let untested = shortfall(self.user, self.last.as_ref(), &injected);
+        if let Some(reason) = untested {
+            self.record_untested_fault(fault, reason);
+        }
         match self.user.faults.end_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
             Err(Kubernetes { .. })
@@ -267,7 +302,12 @@ impl ScenarioRun<'_> {
             }
             healed => {
                 healed?;
-                self.add_fault_note(format!("fault ended: {fault}"));
+                let early = if untested == Some(EndedEarly) {
+                    " (early: its process or pod is gone)"
+                } else {
+                    ""
+                };
+                self.add_fault_note(format!("fault ended: {fault}{early}"));
                 self.faults.record_fault_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
                 self.events.mark(DiagramMarkerKind::FaultEnds, fault.to_string(), pod);
@@ -275,6 +315,26 @@ impl ScenarioRun<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns why an active fault would count as untested if it ended now.
+fn shortfall(
+    user: &User,
+    observed: Option<&Observation>,
+    active: &UnhealedFault,
+) -> Option<UntestedFaultReason> {
+    let (fault, victim) = (&active.fault, active.victim.as_ref());
+    // A fault follows its member by pod name, and a generated name never comes back.
+    let is_gone = |victim: &FaultVictim| {
+        let has_ordinal = victim.pod.rsplit('-').next().is_some_and(|it| it.parse::<u32>().is_ok());
+        !has_ordinal && observed.is_some_and(|it| it.all_pods().all(|pod| pod.name != victim.pod))
+    };
+    let has_lost_pod =
+        fault.definition().place == FaultLocation::Member && victim.is_some_and(is_gone);
+    if has_lost_pod || user.faults.is_in_state(fault, victim, FaultState::EndedEarly) {
+        return Some(EndedEarly);
+    }
+    user.faults.is_in_state(fault, victim, FaultState::Waiting).then_some(NeverTookEffect)
 }
 
 /// Whether `fault` can be injected into the pod `victim`. A fault with a random target also requires a pod on which it

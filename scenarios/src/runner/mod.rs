@@ -294,9 +294,9 @@ impl<'a> ScenarioRun<'a> {
     }
 
     fn take_untested_lines(&mut self) -> Vec<UntestedFault> {
+        let mut untested = self.take_untested_faults();
         let edits = self.applied_spec.unexpected_rejections().map(|it| (it, EditRejected));
         let rates = self.clients.missed_rates().into_iter().map(|it| (it, RateNotReached));
-        let mut untested = self.fault_ledger.take_untested_faults(&self.faults);
         untested.extend(edits.chain(rates).map(|(fault, why)| UntestedFault { fault, why }));
         untested
     }

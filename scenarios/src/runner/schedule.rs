@@ -104,23 +104,21 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// If the same fault is already active on `victim`, postpones its end and returns `true`. Injecting it twice would
-    /// not work: healing the first injection would also undo the second.
+    /// If the same fault is already active on `victim`, postpones its end and returns it.
     pub(crate) fn extend_fault_if_active(
         &mut self,
         fault: &Fault,
         victim: Option<&FaultVictim>,
         now: Duration,
-    ) -> bool {
-        let Some(span) = fault.duration() else { return false };
+    ) -> Option<&UnhealedFault> {
+        let span = fault.duration()?;
         let known = self.lasting.iter_mut().find(|it| {
             it.fault.has_same_kind_and_strength(fault)
                 && fault_target_key(&it.fault, it.victim.as_ref())
                     == fault_target_key(fault, victim)
-        });
-        let Some(known) = known else { return false };
+        })?;
         known.until = known.until.max(now + span.duration());
-        true
+        Some(known)
     }
 
     /// Records an injected fault as active, unless it is instantaneous.
@@ -143,18 +141,16 @@ impl FaultSchedule {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
-    /// Updates the targets of active pod-to-pod network faults after a pod was replaced. Returns `(fault, old pod pair,
-    /// new pod pair)` for each updated fault.
-    pub(crate) fn retarget_faults_to_replacement_pods(
+    pub(crate) fn active_faults(&self) -> impl Iterator<Item = &UnhealedFault> {
+        self.lasting.iter()
+    }
+
+    /// Removes and returns the active faults for which `is_over` returns true.
+    pub(crate) fn take_if(
         &mut self,
-        observed: &Observation,
-    ) -> Vec<(Fault, FaultVictim, FaultVictim)> {
-        let moved = self.lasting.iter_mut().filter_map(|it| {
-            let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
-            let now = ends.with_refreshed_pod_details(observed).filter(|now| now != ends)?;
-            Some((it.fault, std::mem::replace(ends, now.clone()), now))
-        });
-        moved.collect()
+        is_over: impl Fn(&UnhealedFault) -> bool,
+    ) -> Vec<UnhealedFault> {
+        self.lasting.extract_if(.., |it| is_over(it)).collect()
     }
 
     pub(crate) fn track_active_fault(&mut self, injected: UnhealedFault) {
@@ -264,8 +260,8 @@ mod tests {
         let mut schedule = FaultSchedule::default();
         schedule.record_start(pause_fault(10), victim("a"), seconds(0));
         let (again, now) = (pause_fault(10), seconds(5));
-        assert!(schedule.extend_fault_if_active(&again, victim("a").as_ref(), now));
-        assert!(!schedule.extend_fault_if_active(&again, victim("b").as_ref(), now));
+        assert!(schedule.extend_fault_if_active(&again, victim("a").as_ref(), now).is_some());
+        assert!(schedule.extend_fault_if_active(&again, victim("b").as_ref(), now).is_none());
         let young = schedule.describe_faults_younger_than(seconds(3), seconds(2));
         assert_eq!(young, [pause_fault(10).to_string()]);
         assert!(schedule.describe_faults_younger_than(seconds(3), seconds(3)).is_empty());

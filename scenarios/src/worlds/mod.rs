@@ -9,6 +9,7 @@ mod environment;
 mod in_process_operator;
 pub mod kube;
 mod links;
+mod node_power;
 mod overload;
 mod planted_bug;
 #[cfg(target_os = "linux")]

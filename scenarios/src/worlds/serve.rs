@@ -38,7 +38,7 @@ pub(super) fn run_scenario_in_serve_world(
             let substitute = scripts.unwrap_or(UnsimulatedImageBehavior::Idles);
             sim.pods.register_image_substitute(image, substitute);
         }
-        let pods = PodBackend::Simulated(SimPods::new(&sim, simulation.net.clone()));
+        let pods = PodBackend::simulated(SimPods::new(&sim, simulation.net.clone()));
         let start = async |interceptor| operator.start(&sim.world, interceptor).await;
         simulated::run(&sim.world, pods, start, request, events).await
     };

@@ -43,7 +43,7 @@ pub fn run(
         }
         let pods = SimPods::new(&world, simulation.net.clone());
         pods.start_s3().await.map_err(|error| world_setup_error("start the S3 server", error))?;
-        let pods = PodBackend::Simulated(pods);
+        let pods = PodBackend::simulated(pods);
         let start = async |interceptor| {
             in_process_operator::start_in_process_operator(&world.world, request, interceptor)
         };

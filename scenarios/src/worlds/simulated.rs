@@ -6,9 +6,9 @@
 //! - The operator and the test's clients run on separate simulated hosts.
 //! - API call counts include only the operator's calls.
 //! - A killed operator restarts automatically.
-//! - Ending a fault undoes the fault's changes.
+//! - Ending a fault undoes its changes, except those that another active fault needs.
 
-use std::{io::ErrorKind, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use chaos::{
@@ -20,8 +20,8 @@ use chaos::{
     targeting::FaultDamageKind,
     world::{
         ActiveFault, ApiAndEtcdCallCounts, ExternalOperatorProcess, NAMESPACE, NetworkFault,
-        OperatorInterceptor, OperatorUnderTest, PodAccess, SimPods, World, WorldOperationError,
-        WorldResult, WorldSetupError,
+        OperatorInterceptor, OperatorUnderTest, PodAccess, SharedEffect, SharedEffects, SimPods,
+        World, WorldOperationError, WorldResult, WorldSetupError,
     },
 };
 use etcd_client::Client;
@@ -37,7 +37,7 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{simulated_pods::PodBackend, world_setup_error};
+use super::{node_power::NodeFaults, simulated_pods::PodBackend, world_setup_error};
 use crate::{
     client::User,
     report::{
@@ -107,13 +107,9 @@ struct SimulatedWorld {
     interceptor: Arc<OperatorInterceptor>,
     pods: PodBackend,
     recorder: Arc<CallRecorder>,
-    state: Arc<Mutex<ActiveFaults>>,
-}
-
-#[derive(Default)]
-struct ActiveFaults {
-    api_frozen: bool,
-    nodes: Vec<(String, NodePowerState)>,
+    nodes: NodeFaults,
+    /// How often faults have killed the operator on each host.
+    operator_kills: Arc<Mutex<BTreeMap<HostId, u64>>>,
 }
 
 impl SimulatedWorld {
@@ -148,6 +144,7 @@ impl SimulatedWorld {
             tokio::spawn(add_node);
         }
         Ok(Self {
+            nodes: NodeFaults::new(kubernetes.clone()),
             kubernetes,
             seed: Seed(request.seed),
             host,
@@ -158,8 +155,12 @@ impl SimulatedWorld {
             interceptor,
             pods,
             recorder,
-            state: Arc::default(),
+            operator_kills: Arc::default(),
         })
+    }
+
+    fn count_operator_kill(&self, host: HostId) {
+        *self.operator_kills.lock().entry(host).or_default() += 1;
     }
 }
 
@@ -276,38 +277,43 @@ impl World for SimulatedWorld {
     }
 
     async fn kill_operator(&self) -> WorldResult {
+        self.count_operator_kill(self.operator.host());
         self.operator.kill();
         Ok(())
     }
 
     async fn stop_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
+        operator.replica_hosts().into_iter().for_each(|host| self.count_operator_kill(host));
         operator.keep_away(true);
-        it.add_undo(move || operator.keep_away(false));
+        it.hold(SharedEffect::OperatorStopped, move || operator.keep_away(false));
         self.kill_operator().await
     }
 
     async fn pause_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
+        let (kills, host) = (Arc::clone(&self.operator_kills), operator.host());
+        let kills_before = kills.lock().get(&host).copied();
+        it.ends_early_if(move || kills.lock().get(&host).copied() != kills_before);
         operator.pause(true);
-        it.add_undo(move || operator.pause(false));
+        it.hold(SharedEffect::OperatorPaused, move || operator.pause(false));
         Ok(())
     }
 
     async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
-        let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
+        let (kubernetes, effects) = (self.kubernetes.clone(), it.effects.clone());
         kubernetes.net().kill(kubernetes.api_server_host(), HostKillMode::Process);
-        it.add_async_undo(move || start_api_server(kubernetes.clone(), Arc::clone(&state)));
+        it.hold_with_async_undo(SharedEffect::ApiServerStopped, move || {
+            start_api_server(kubernetes.clone(), effects.clone())
+        });
         Ok(())
     }
 
     async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
-        let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
-        state.lock().api_frozen = true;
+        let kubernetes = self.kubernetes.clone();
         kubernetes.net().pause(kubernetes.api_server_host());
         kubernetes.set_control_plane_frozen(true);
-        it.add_undo(move || {
-            state.lock().api_frozen = false;
+        it.hold(SharedEffect::ApiServerFrozen, move || {
             kubernetes.net().resume(kubernetes.api_server_host());
             kubernetes.set_control_plane_frozen(false);
         });
@@ -315,32 +321,23 @@ impl World for SimulatedWorld {
     }
 
     async fn kill(&self, it: &ActiveFault) -> WorldResult {
-        self.pods.kill(it)
+        self.pods.kill(it);
+        Ok(())
     }
 
     async fn freeze(&self, it: &ActiveFault) -> WorldResult {
-        self.pods.freeze(it)
+        self.pods.freeze(it);
+        Ok(())
     }
 
     async fn impair_network(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let mut hosts = self.operator.replica_hosts();
         hosts.push(self.host);
-        self.pods.inject_network_fault(it, packets, &hosts)
+        self.pods.inject_network_fault(it, packets, hosts)
     }
 
     async fn power(&self, it: &ActiveFault, power: NodePowerState) -> WorldResult {
-        let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
-        let fault = (it.victim.node.clone(), power);
-        state.lock().nodes.push(fault.clone());
-        kubernetes.set_node_power(&fault.0, effective_node_power_state(&state, &fault.0));
-        it.add_undo(move || {
-            let mut nodes = state.lock();
-            if let Some(index) = nodes.nodes.iter().position(|it| *it == fault) {
-                nodes.nodes.swap_remove(index);
-            }
-            drop(nodes);
-            kubernetes.set_node_power(&fault.0, effective_node_power_state(&state, &fault.0));
-        });
+        self.nodes.inject(it, power);
         Ok(())
     }
 
@@ -350,15 +347,7 @@ impl World for SimulatedWorld {
     }
 }
 
-fn effective_node_power_state(state: &Mutex<ActiveFaults>, node: &str) -> NodePowerState {
-    use NodePowerState::{KubeletDown, Off, OldFiles, On};
-    let state = state.lock();
-    let is_active =
-        |power: &NodePowerState| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
-    [Off, KubeletDown, OldFiles].into_iter().find(is_active).unwrap_or(On)
-}
-
-async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<ActiveFaults>>) -> WorldResult {
+async fn start_api_server(kubernetes: Kubernetes, effects: SharedEffects) -> WorldResult {
     let (net, host) = (kubernetes.net(), kubernetes.api_server_host());
     // A paused host cannot bind a port.
     net.resume(host);
@@ -375,7 +364,7 @@ async fn start_api_server(kubernetes: Kubernetes, state: Arc<Mutex<ActiveFaults>
         doing: "the API server after a fault killed it".to_owned(),
         why: error.to_string(),
     })?;
-    if state.lock().api_frozen {
+    if effects.is_held(&SharedEffect::ApiServerFrozen) {
         net.pause(host);
     }
     Ok(())

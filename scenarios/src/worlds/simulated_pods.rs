@@ -1,31 +1,42 @@
 //! Injects faults into pods. A pod may run a simulated etcd member or a real etcd process.
 //!
-//! Invariants: Kubernetes and the operator are not told about a fault, and must detect it themselves. Injecting a fault
-//! into a deleted pod has no effect.
+//! Invariants: Kubernetes and the operator are not told about a fault, and must detect it themselves. The network faults
+//! cover a new pod before its first container starts.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use chaos::world::{ActiveFault, NAMESPACE, NetworkFault, PodAccess, SimPods, WorldResult};
-use simulator::net::{HostId, Net};
+use chaos::world::{
+    ActiveFault, FaultState, NAMESPACE, NetworkFault, PodAccess, SharedEffect, SimPods, WorldResult,
+};
+use parking_lot::Mutex;
+use simulator::{
+    net::{HostId, Net, SimNet},
+    runtime::SimRuntime,
+};
 
-use super::links::affected_links;
+use super::links::{LinkChange, LinkFaults};
 #[cfg(target_os = "linux")]
-use super::process::ProcessFaultInjector;
-
-/// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
-const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);
+use super::process::{ProcessFaultInjector, ProcessLinkFaults};
 
 pub(crate) enum PodBackend {
-    Simulated(SimPods),
+    Simulated(SimPods, Arc<SimLinkFaults>),
     /// Each pod runs a real etcd process.
     #[cfg(target_os = "linux")]
-    Processes(ProcessFaultInjector, PodAccess),
+    Processes(Arc<ProcessLinkFaults>, ProcessFaultInjector, PodAccess),
 }
 
 impl PodBackend {
+    pub(super) fn simulated(pods: SimPods) -> Self {
+        let (runtime, net) = (pods.runtime.clone(), pods.net.clone());
+        let links = Arc::new(SimLinkFaults { runtime, net, faults: Mutex::default() });
+        let weak = Arc::downgrade(&links);
+        pods.runtime.on_sandbox_created(move || weak.upgrade().iter().for_each(|it| it.update()));
+        Self::Simulated(pods, links)
+    }
+
     pub(super) fn simulated_pods(&self) -> Option<&SimPods> {
         match self {
-            Self::Simulated(pods) => Some(pods),
+            Self::Simulated(pods, _) => Some(pods),
             #[cfg(target_os = "linux")]
             Self::Processes(..) => None,
         }
@@ -33,41 +44,47 @@ impl PodBackend {
 
     pub(super) fn access(&self) -> &PodAccess {
         match self {
-            Self::Simulated(pods) => &pods.access,
+            Self::Simulated(pods, _) => &pods.access,
             #[cfg(target_os = "linux")]
-            Self::Processes(_, access) => access,
+            Self::Processes(.., access) => access,
         }
     }
 
-    pub(super) fn kill(&self, fault: &ActiveFault) -> WorldResult {
-        match self {
-            Self::Simulated(pods) => pods.runtime.kill_pod_process(NAMESPACE, &fault.victim.pod),
-            #[cfg(target_os = "linux")]
-            Self::Processes(faults, _) => {
-                ignore_not_found(faults.kill(NAMESPACE, &fault.victim.pod))?
-            }
+    pub(super) fn kill(&self, fault: &ActiveFault) {
+        let pod = &fault.victim.pod;
+        if self.access().containers.running_container(pod).is_none() {
+            return fault.set_state(FaultState::NoEffect);
         }
-        Ok(())
+        match self {
+            Self::Simulated(pods, _) => pods.runtime.kill_pod_process(NAMESPACE, pod),
+            // The only error is that the pod has just been deleted, which kills its processes too.
+            #[cfg(target_os = "linux")]
+            Self::Processes(_, faults, _) => drop(faults.kill(NAMESPACE, pod)),
+        }
     }
 
-    pub(super) fn freeze(&self, fault: &ActiveFault) -> WorldResult {
-        let pod = fault.victim.pod.clone();
+    pub(super) fn freeze(&self, fault: &ActiveFault) {
+        let (pod, containers) = (fault.victim.pod.clone(), Arc::clone(&self.access().containers));
+        let Some(paused) = containers.running_container(&pod) else {
+            return fault.set_state(FaultState::NoEffect);
+        };
+        let effect = SharedEffect::MemberPaused(fault.victim.uid.clone());
         match self {
-            Self::Simulated(pods) => {
+            Self::Simulated(pods, _) => {
                 if let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &pod) {
                     let net = pods.net.clone();
-                    net.pause(host);
-                    fault.add_undo(move || net.resume(host));
+                    fault.hold(effect, move || net.resume(host));
+                    pods.net.pause(host);
                 }
-                Ok(())
             }
             #[cfg(target_os = "linux")]
-            Self::Processes(faults, _) => {
-                let for_undo = faults.clone();
-                fault.add_undo(move || drop(for_undo.resume(NAMESPACE, &pod)));
-                ignore_not_found(faults.pause(NAMESPACE, &fault.victim.pod))
+            Self::Processes(_, faults, _) => {
+                let (for_undo, name) = (faults.clone(), pod.clone());
+                fault.hold(effect, move || drop(for_undo.resume(NAMESPACE, &name)));
+                drop(faults.pause(NAMESPACE, &pod));
             }
         }
+        fault.ends_early_if(move || containers.running_container(&pod) != Some(paused));
     }
 
     /// Drops or delays packets to or from the fault's target pod. By default, this affects its traffic with all other
@@ -76,90 +93,53 @@ impl PodBackend {
         &self,
         fault: &ActiveFault,
         effect: NetworkFault,
-        extra_peers: &[HostId],
+        extra_peers: Vec<HostId>,
     ) -> WorldResult {
         match self {
-            Self::Simulated(pods) => {
-                inject_simulated_network_fault(pods, fault, effect, extra_peers)
+            Self::Simulated(_, links) => {
+                links.inject(fault, effect, extra_peers);
+                Ok(())
             }
             #[cfg(target_os = "linux")]
-            Self::Processes(faults, _) => drop_real_packets(faults, fault, effect, extra_peers),
+            Self::Processes(links, ..) => links.inject(fault, effect, &extra_peers),
         }
     }
 }
 
-#[cfg(target_os = "linux")]
-fn drop_real_packets(
-    faults: &ProcessFaultInjector,
-    fault: &ActiveFault,
-    effect: NetworkFault,
-    extra_peers: &[HostId],
-) -> WorldResult {
-    if !matches!(effect, NetworkFault::Lost { .. }) {
-        return Err(chaos::world::unsupported_error(""));
-    }
-    let (pods, net) = (faults.pod_addresses(NAMESPACE), fault.kubernetes()?.net());
-    let address = |pod: &str| pods.iter().find(|(name, _)| name == pod).map(|(_, it)| *it);
-    let Some(own) = address(&fault.victim.pod) else { return Ok(()) };
-    let hosts = extra_peers.iter().filter_map(|host| match net.ip(*host) {
-        std::net::IpAddr::V4(address) => Some(address),
-        std::net::IpAddr::V6(_) => None,
-    });
-    let peers = (pods.iter().map(|(_, it)| *it).collect(), &hosts.collect::<Vec<_>>()[..]);
-    let named_peer = fault.victim.peer.as_ref().map(|peer| address(&peer.pod));
-    let (links, faults) = (affected_links(own, peers, named_peer, effect), faults.clone());
-    let set_dropped = move |are_dropped| {
-        let set = |(from, to): &(_, _)| faults.set_packets_dropped(*from, *to, are_dropped);
-        ignore_not_found(links.iter().try_for_each(set))
-    };
-    let undo = set_dropped.clone();
-    fault.add_async_undo(move || std::future::ready(undo(false)));
-    set_dropped(true)
+/// Applies the active network faults to the simulated network.
+pub(crate) struct SimLinkFaults {
+    runtime: SimRuntime,
+    net: SimNet,
+    faults: Mutex<LinkFaults<HostId>>,
 }
 
-fn inject_simulated_network_fault(
-    pods: &SimPods,
-    fault: &ActiveFault,
-    effect: NetworkFault,
-    extra_peers: &[HostId],
-) -> WorldResult {
-    let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &fault.victim.pod) else { return Ok(()) };
-    let peers = (pods.runtime.pod_hosts_in_namespace(NAMESPACE), extra_peers);
-    let named_peer =
-        fault.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
-    let links = affected_links(host, peers, named_peer, effect);
-    let net = pods.net.clone();
-    for (from, to) in &links {
-        match effect {
-            NetworkFault::Lost { .. } => net.cut(*from, *to),
-            NetworkFault::Late => net.set_extra_latency(*from, *to, SLOW_NETWORK_DELAY),
-            NetworkFault::LateBy(delay) => net.set_extra_latency(*from, *to, delay),
-            NetworkFault::Lossy(percent) => net.set_packet_loss(*from, *to, percent),
-        }
+impl SimLinkFaults {
+    fn inject(self: &Arc<Self>, fault: &ActiveFault, effect: NetworkFault, outsiders: Vec<HostId>) {
+        let id = self.faults.lock().add(&fault.victim, effect, outsiders);
+        let (for_undo, links) = (Arc::clone(self), Arc::clone(self));
+        fault.add_undo(move || {
+            for_undo.faults.lock().remove(id);
+            for_undo.update();
+        });
+        fault.waits_until(move || links.faults.lock().has_impaired_a_link(id));
+        self.update();
     }
-    fault.add_undo(move || {
-        for (from, to) in &links {
-            match effect {
-                NetworkFault::Lost { .. } => net.heal(*from, *to),
-                NetworkFault::Late | NetworkFault::LateBy(_) => {
-                    net.set_extra_latency(*from, *to, Duration::ZERO)
-                }
-                NetworkFault::Lossy(_) => net.set_packet_loss(*from, *to, 0),
+
+    fn update(&self) {
+        let pods = self.runtime.pod_hosts_in_namespace(NAMESPACE);
+        let changes = self.faults.lock().update(&pods);
+        for LinkChange { from, to, old, new } in changes {
+            if new.delay != old.delay {
+                self.net.set_extra_latency(from, to, new.delay);
+            }
+            if new.loss_percent != old.loss_percent {
+                self.net.set_packet_loss(from, to, new.loss_percent);
+            }
+            match (old.is_cut, new.is_cut) {
+                (false, true) => self.net.cut(from, to),
+                (true, false) => self.net.heal(from, to),
+                _ => {}
             }
         }
-    });
-    Ok(())
-}
-
-#[cfg(target_os = "linux")]
-fn ignore_not_found<E: Into<std::io::Error>>(result: Result<(), E>) -> WorldResult {
-    match result.map_err(Into::into) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(chaos::world::WorldOperationError::Host {
-                doing: "a fault on a pod".to_owned(),
-                why: error.to_string(),
-            })
-        }
-        _ => Ok(()),
     }
 }

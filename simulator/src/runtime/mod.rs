@@ -51,6 +51,9 @@ const SIGKILL_EXIT_CODE: i32 = 137;
 /// The delay between a process's exit and the closing of its sockets, which lets its last writes be sent.
 const SOCKET_CLOSE_DELAY_AFTER_EXIT: Duration = Duration::from_millis(3);
 
+/// Receives a pod, and the name and disk of a PersistentVolume that the pod has just mounted.
+type MountObserver = Arc<dyn Fn(&Sandbox, &str, &Disk) + Send + Sync>;
+
 /// A container runtime whose containers run simulated programs. Clones share the same containers, so the kubelets can
 /// hold one clone while a test injects faults through another.
 #[derive(Clone)]
@@ -77,6 +80,8 @@ struct SimContainerRuntimeState {
     firewall: Arc<Mutex<Firewall>>,
     volumes: PodVolumeDisks,
     observations: Vec<RuntimeEvent>,
+    sandbox_observer: Option<Arc<dyn Fn() + Send + Sync>>,
+    mount_observer: Option<MountObserver>,
 }
 
 impl SimContainerRuntimeState {
@@ -128,6 +133,8 @@ impl SimRuntime {
             firewall: Arc::default(),
             volumes: PodVolumeDisks::default(),
             observations: Vec::new(),
+            sandbox_observer: None,
+            mount_observer: None,
         };
         Self { net, clock, wake, inner: Arc::new(Mutex::new(inner)) }
     }
@@ -151,6 +158,21 @@ impl SimRuntime {
         self.inner.lock().is_stub_image = is_stub_image;
     }
 
+    /// Calls `observer` whenever a pod has joined the network, before its containers start. The API server is locked
+    /// during the call.
+    pub fn on_sandbox_created(&self, observer: impl Fn() + Send + Sync + 'static) {
+        self.inner.lock().sandbox_observer = Some(Arc::new(observer));
+    }
+
+    /// Calls `observer` with each PersistentVolume that a container mounts, before the container starts. This runtime
+    /// and the API server are locked during the call.
+    pub fn on_volume_mounted(
+        &self,
+        observer: impl Fn(&Sandbox, &str, &Disk) + Send + Sync + 'static,
+    ) {
+        self.inner.lock().mount_observer = Some(Arc::new(observer));
+    }
+
     /// Returns the simulated host that represents the pod on the network, or `None` if the pod has no sandbox.
     #[must_use]
     pub fn pod_host_id(&self, namespace: &str, pod: &str) -> Option<HostId> {
@@ -167,11 +189,12 @@ impl SimRuntime {
         Some((host, running.process.glance()?))
     }
 
+    /// Returns the name and host of each pod in `namespace`.
     #[must_use]
-    pub fn pod_hosts_in_namespace(&self, namespace: &str) -> Vec<HostId> {
+    pub fn pod_hosts_in_namespace(&self, namespace: &str) -> Vec<(String, HostId)> {
         let inner = self.inner.lock();
-        let pods = inner.pods.values();
-        pods.filter(|pod| pod.sandbox.namespace == namespace).map(|pod| pod.host).collect()
+        let pods = inner.pods.values().filter(|pod| pod.sandbox.namespace == namespace);
+        pods.map(|pod| (pod.sandbox.name.clone(), pod.host)).collect()
     }
 
     /// Returns the simulated host that represents `node` on the network. Kubelet probes are sent from that host.
@@ -222,6 +245,14 @@ impl SimRuntime {
         self.try_on_main_container_process(namespace, pod, |process| process.damage_database())
     }
 
+    /// Whether the pod's etcd member serves a database to which no key was ever written.
+    #[must_use]
+    pub fn has_empty_database(&self, namespace: &str, pod: &str) -> bool {
+        self.try_on_main_container_process(namespace, pod, |process| {
+            process.glance().is_some_and(|status| status.revision <= 1)
+        })
+    }
+
     /// Makes the leader mark the member in the pod with this UID as inactive. Returns whether it did.
     #[must_use]
     pub fn mark_inactive_on_leader(&self, pod_uid: &str) -> bool {
@@ -251,7 +282,9 @@ impl SimRuntime {
         self.inner.lock().containers.get(&container).is_some_and(|it| action(it.process.as_ref()))
     }
 
-    fn running_main_container_id(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
+    /// Returns the container that runs the pod's program. Each restart has a new ID.
+    #[must_use]
+    pub fn running_main_container_id(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
         let uid = &inner.find_pod(namespace, pod)?.sandbox.uid;
         let mut running = inner.containers.iter().filter(|(_, it)| it.is_running_main_container());
@@ -339,6 +372,11 @@ impl ContainerRuntime for SimRuntime {
         }
         let host = self.net.add_host(&sandbox.name).map_err(error)?;
         inner.pods.insert(sandbox.uid.clone(), PodSandbox { sandbox: sandbox.clone(), host });
+        let observer = inner.sandbox_observer.clone();
+        drop(inner);
+        if let Some(observer) = observer {
+            observer();
+        }
         Ok(self.net.ip(host))
     }
 

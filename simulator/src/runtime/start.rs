@@ -10,7 +10,7 @@ use super::{
     stand_in::image_repository, volumes,
 };
 use crate::{
-    kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
+    kubernetes::runtime::{Container, ContainerId, Sandbox, StartFailed, Volume},
     net::HostId,
 };
 
@@ -34,6 +34,7 @@ impl SimContainerRuntimeState {
             files: self.files_visible_to_container(pod_uid, container),
             disks: self.volumes.mount(pod_uid, container),
         };
+        self.report_mounts(&pod.sandbox, container);
         let start = ContainerStartRequest {
             host: pod.host,
             label: pod.sandbox.name.clone(),
@@ -66,6 +67,17 @@ impl SimContainerRuntimeState {
         self.containers
             .insert(id, ContainerState { pod_uid, process, ended: false, is_sidecar, is_stub });
         Ok((id, pod.host))
+    }
+
+    fn report_mounts(&self, pod: &Sandbox, container: &Container) {
+        let Some(observer) = &self.mount_observer else { return };
+        for mount in container.mounts.values() {
+            let Volume::Persistent { volume } = mount else { continue };
+            let name = volume.split_once('/').map_or(volume.as_str(), |(name, _)| name);
+            if let Some(disk) = self.volumes.persistent_disk(name) {
+                observer(pod, name, &disk);
+            }
+        }
     }
 
     /// Returns the files in the volumes that `container` mounts, keyed by path. The files come from ConfigMaps, from

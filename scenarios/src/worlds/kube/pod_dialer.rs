@@ -92,10 +92,16 @@ impl PodDialer {
 
     /// Returns the UID and IP of each pod that has an IP, sorted by pod name.
     pub(crate) fn pod_uids_and_ips(&self) -> Vec<(String, IpAddr)> {
+        let pods = self.pods_with_ips().into_iter();
+        pods.filter_map(|(pod, ip)| Some((pod.metadata.uid.clone()?, ip))).collect()
+    }
+
+    /// Returns each pod that has an address, sorted by name.
+    pub(super) fn pods_with_ips(&self) -> Vec<(Arc<Pod>, IpAddr)> {
         let mut pods = self.pods.state();
         pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();
-        pods.iter().filter_map(|pod| Some((pod.metadata.uid.clone()?, address(pod)?))).collect()
+        pods.into_iter().filter_map(|pod| address(&pod).map(|ip| (pod, ip))).collect()
     }
 
     pub(crate) fn node_names(&self) -> Vec<String> {

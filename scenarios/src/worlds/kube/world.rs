@@ -8,7 +8,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -19,8 +19,8 @@ use chaos::{
     adapter::Adapter,
     inspect::{format_error_chain, kubernetes_error},
     world::{
-        ActiveFault, ApiAndEtcdCallCounts, NetworkFault, OperatorInterceptor, VolumeDamage, World,
-        WorldOperationError, WorldResult, unsupported_error,
+        ActiveFault, ApiAndEtcdCallCounts, NetworkFault, OperatorInterceptor, SharedEffect,
+        VolumeDamage, World, WorldOperationError, WorldResult, unsupported_error,
     },
 };
 use etcd_client::Client;
@@ -35,10 +35,11 @@ use super::{
     command_variables::{local_source_address, pod_command_env, volume_command_envs},
     host_commands::{CommandEnv, ConfiguredHostShellCommands, HostFaultCommand},
     operator::RunningOperator,
+    partitions::Partitions,
     pod_dialer::PodDialer,
     sampler::ClusterStatusSampler,
 };
-use crate::worlds::links::affected_links;
+use crate::worlds::links::LinkFaults;
 
 /// How long the test retries its own Kubernetes requests before it fails the run.
 const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -60,34 +61,76 @@ pub(crate) struct KubeWorld {
     /// The scenario's background tasks, such as etcd client traffic. They are aborted when the run ends.
     pub(crate) tasks: Mutex<JoinSet<()>>,
     pub(crate) interrupted: Arc<AtomicBool>,
+    pub(super) faults: KubeFaults,
+}
+
+#[derive(Default)]
+pub(super) struct KubeFaults {
+    links: Arc<Mutex<LinkFaults<IpAddr>>>,
+    operator_kills: Arc<AtomicU64>,
+}
+
+/// Pairs an effect with one that it hides: a node that is off has no kubelet to stop or start. The command that starts
+/// the hidden effect must run again when the other one ends.
+fn hidden_effect(effect: &SharedEffect) -> Option<(SharedEffect, HostFaultCommand)> {
+    match effect {
+        SharedEffect::NodeOff(node) => {
+            Some((SharedEffect::KubeletDown(node.clone()), HostFaultCommand::KubeletDown))
+        }
+        SharedEffect::ApiServerStopped => {
+            Some((SharedEffect::ApiServerFrozen, HostFaultCommand::ApiFreeze))
+        }
+        _ => None,
+    }
+}
+
+/// The inverse of [`hidden_effect`].
+fn hiding_effect(effect: &SharedEffect) -> Option<SharedEffect> {
+    match effect {
+        SharedEffect::KubeletDown(node) => Some(SharedEffect::NodeOff(node.clone())),
+        SharedEffect::ApiServerFrozen => Some(SharedEffect::ApiServerStopped),
+        _ => None,
+    }
+}
+
+/// Returns the ID of each running container of the pod with this UID.
+fn running_containers(dialer: &PodDialer, uid: &str) -> Vec<String> {
+    let mut pods = dialer.pods_with_ips().into_iter().map(|(pod, _)| pod);
+    let pod = pods.find(|pod| pod.metadata.uid.as_deref() == Some(uid));
+    let statuses = pod.and_then(|pod| pod.status.clone()?.container_statuses).unwrap_or_default();
+    let running =
+        statuses.into_iter().filter(|it| it.state.as_ref().is_some_and(|it| it.running.is_some()));
+    running.filter_map(|it| it.container_id).collect()
 }
 
 impl KubeWorld {
-    /// Runs the shell command that starts a fault, and registers a second command to undo the fault when it ends.
+    /// Runs the shell command that starts `effect`, and registers the command that undoes it when its last fault ends.
     async fn run_with_undo(
         &self,
         fault: &ActiveFault,
+        effect: SharedEffect,
         (inject, undo): (HostFaultCommand, HostFaultCommand),
         env: CommandEnv,
     ) -> WorldResult {
         self.commands.check_command_is_defined(inject)?;
-        self.register_undo_command(fault, undo, env.clone())?;
-        self.commands.run(inject, &env).await
-    }
-
-    fn register_undo_command(
-        &self,
-        fault: &ActiveFault,
-        undo: HostFaultCommand,
-        env: CommandEnv,
-    ) -> WorldResult {
         self.commands.check_command_is_defined(undo)?;
-        let commands = Arc::new(self.commands.clone());
-        fault.add_async_undo(move || {
-            let (commands, env) = (Arc::clone(&commands), env.clone());
-            async move { commands.run(undo, &env).await }
+        let (effects, hiding, hidden) =
+            (fault.effects.clone(), hiding_effect(&effect), hidden_effect(&effect));
+        let is_in_place = effects.is_held(&effect) || hiding.iter().any(|it| effects.is_held(it));
+        let shared = Arc::new((self.commands.clone(), env.clone()));
+        fault.hold_with_async_undo(effect, move || {
+            let is_hidden = hiding.iter().any(|it| effects.is_held(it));
+            let again = hidden.as_ref().filter(|(it, _)| effects.is_held(it)).map(|(_, it)| *it);
+            let shared = Arc::clone(&shared);
+            async move {
+                let (commands, env) = &*shared;
+                for command in (!is_hidden).then_some(undo).into_iter().chain(again) {
+                    commands.run(command, env).await?;
+                }
+                Ok(())
+            }
         });
-        Ok(())
+        if is_in_place { Ok(()) } else { self.commands.run(inject, &env).await }
     }
 
     /// Returns the environment variables for a fault's shell command, including `POD` and `NODE` of the target pod.
@@ -110,16 +153,14 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the IPs to block in order to isolate the member at `member_ip`. These are the IPs of the other pods in
-    /// the namespace, of the operator, and of this machine.
-    fn ips_to_block_for_partition(&self, member_ip: IpAddr) -> Vec<IpAddr> {
-        let addresses = self.dialer.pod_uids_and_ips();
-        let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
-        peers.extend(self.operator.pod_ips());
-        peers.extend(local_source_address(member_ip));
-        peers.sort_unstable();
-        peers.dedup();
-        peers
+    /// Returns the addresses of the operator and of this machine, which a partition blocks besides those of the pods.
+    fn addresses_outside_namespace(&self) -> Vec<IpAddr> {
+        let pods = self.dialer.pod_uids_and_ips();
+        let mut addresses: Vec<IpAddr> = self.operator.pod_ips().into_iter().collect();
+        addresses.extend(pods.iter().filter_map(|(_, address)| local_source_address(*address)));
+        addresses.sort_unstable();
+        addresses.dedup();
+        addresses
     }
 }
 
@@ -205,12 +246,14 @@ impl World for KubeWorld {
     }
 
     async fn kill_operator(&self) -> WorldResult {
+        self.faults.operator_kills.fetch_add(1, Ordering::Relaxed);
         self.operator.kill_and_restart().await
     }
 
     async fn stop_operator(&self, fault: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
-        fault.add_async_undo(move || {
+        self.faults.operator_kills.fetch_add(1, Ordering::Relaxed);
+        fault.hold_with_async_undo(SharedEffect::OperatorStopped, move || {
             let operator = Arc::clone(&operator);
             async move { operator.start().await }
         });
@@ -219,7 +262,10 @@ impl World for KubeWorld {
 
     async fn pause_operator(&self, fault: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
-        fault.add_async_undo(move || {
+        let kills = Arc::clone(&self.faults.operator_kills);
+        let kills_before = kills.load(Ordering::Relaxed);
+        fault.ends_early_if(move || kills.load(Ordering::Relaxed) != kills_before);
+        fault.hold_with_async_undo(SharedEffect::OperatorPaused, move || {
             let operator = Arc::clone(&operator);
             async move { operator.set_paused(false).await }
         });
@@ -228,12 +274,12 @@ impl World for KubeWorld {
 
     async fn stop_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostFaultCommand::ApiKill, HostFaultCommand::ApiStart);
-        self.run_with_undo(fault, commands, self.shared_env()).await
+        self.run_with_undo(fault, SharedEffect::ApiServerStopped, commands, self.shared_env()).await
     }
 
     async fn freeze_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostFaultCommand::ApiFreeze, HostFaultCommand::ApiThaw);
-        self.run_with_undo(fault, commands, self.shared_env()).await
+        self.run_with_undo(fault, SharedEffect::ApiServerFrozen, commands, self.shared_env()).await
     }
 
     async fn kill(&self, fault: &ActiveFault) -> WorldResult {
@@ -259,7 +305,11 @@ impl World for KubeWorld {
 
     async fn freeze(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostFaultCommand::Pause, HostFaultCommand::Resume);
-        self.run_with_undo(fault, commands, self.target_env(fault).await?).await
+        let (dialer, uid) = (Arc::clone(&self.dialer), fault.victim.uid.clone());
+        let (effect, paused) =
+            (SharedEffect::MemberPaused(uid.clone()), running_containers(&dialer, &uid));
+        fault.ends_early_if(move || running_containers(&dialer, &uid) != paused);
+        self.run_with_undo(fault, effect, commands, self.target_env(fault).await?).await
     }
 
     /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
@@ -267,39 +317,29 @@ impl World for KubeWorld {
         if !matches!(packets, NetworkFault::Lost { .. }) {
             return Err(unsupported_error(""));
         }
-        self.commands.check_command_is_defined(HostFaultCommand::Cut)?;
-        let addresses = self.dialer.pod_uids_and_ips();
-        let address_of = |uid: &str| addresses.iter().find(|it| it.0 == uid).map(|it| it.1);
-        let own = address_of(&fault.victim.uid).ok_or_else(|| {
-            let pod = &fault.victim.pod;
-            WorldOperationError::Etcd(format!(
-                "cannot partition pod {pod}, because the pod has no IP address"
-            ))
-        })?;
-        self.register_undo_command(fault, HostFaultCommand::Heal, self.shared_env())?;
-        let named_peer = fault.victim.peer.as_ref().map(|peer| address_of(&peer.uid));
-        let peers = (self.ips_to_block_for_partition(own), &[][..]);
-        for (from, to) in affected_links(own, peers, named_peer, packets) {
-            let mut env = self.shared_env();
-            env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
-            env.push(("NODE", fault.victim.node.clone()));
-            self.commands.run(HostFaultCommand::Cut, &env).await?;
-        }
-        Ok(())
+        let partitions = Partitions {
+            faults: Arc::clone(&self.faults.links),
+            commands: self.commands.clone(),
+            dialer: Arc::clone(&self.dialer),
+            env: self.shared_env(),
+        };
+        partitions.inject(fault, packets, self.addresses_outside_namespace()).await
     }
 
     async fn power(&self, fault: &ActiveFault, power: NodePowerState) -> WorldResult {
-        let commands = match power {
+        let node = fault.victim.node.clone();
+        let (effect, commands) = match power {
             NodePowerState::Off => {
                 self.operator.record_node_power_off(&fault.victim.node);
-                (HostFaultCommand::NodeOff, HostFaultCommand::NodeOn)
+                (SharedEffect::NodeOff(node), (HostFaultCommand::NodeOff, HostFaultCommand::NodeOn))
             }
-            NodePowerState::KubeletDown => {
-                (HostFaultCommand::KubeletDown, HostFaultCommand::KubeletUp)
-            }
+            NodePowerState::KubeletDown => (
+                SharedEffect::KubeletDown(node),
+                (HostFaultCommand::KubeletDown, HostFaultCommand::KubeletUp),
+            ),
             NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
-        self.run_with_undo(fault, commands, self.target_env(fault).await?).await
+        self.run_with_undo(fault, effect, commands, self.target_env(fault).await?).await
     }
 
     /// Powers off a node and deletes its Node object. At the end of the run, the node is powered on again and its

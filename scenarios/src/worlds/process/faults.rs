@@ -101,11 +101,13 @@ impl ProcessFaultInjector {
         network::set_packets_dropped(receiver, from, to, are_dropped)
     }
 
-    /// Returns the name and address of each pod in `namespace`.
-    pub(crate) fn pod_addresses(&self, namespace: &str) -> Vec<(String, Ipv4Addr)> {
+    /// Returns the name, UID and address of each pod in `namespace`.
+    pub(crate) fn pod_addresses(&self, namespace: &str) -> Vec<(String, String, Ipv4Addr)> {
         let pods = self.pods.lock();
         let found = pods.all().filter(|pod| pod.sandbox.namespace == namespace);
-        found.map(|pod| (pod.sandbox.name.clone(), pod.network.ip())).collect()
+        found
+            .map(|pod| (pod.sandbox.name.clone(), pod.sandbox.uid.clone(), pod.network.ip()))
+            .collect()
     }
 
     /// Brings the pod's network link up or down.

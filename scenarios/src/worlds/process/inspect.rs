@@ -25,6 +25,12 @@ impl Containers for ProcessFaultInjector {
         (!members.is_empty()).then(|| RunningMember::new(log.cluster, log.member, applied, members))
     }
 
+    fn running_container(&self, pod: &str) -> Option<simulator::kubernetes::runtime::ContainerId> {
+        let pods = self.pods.lock();
+        let mut containers = pods.find_by_name(NAMESPACE, pod)?.containers.iter();
+        containers.find(|(_, it)| it.process.is_running()).map(|(id, _)| *id)
+    }
+
     fn oom_kill(&self, pod: &str) {
         self.pods.lock().find_by_name(NAMESPACE, pod).into_iter().for_each(Pod::oom_kill);
     }
@@ -37,7 +43,7 @@ impl Containers for ProcessFaultInjector {
         self.pods.lock().all().for_each(|pod| pod.set_store_volume_down(is_down));
     }
 
-    fn bit_flip_target(&self) -> Option<(&'static str, &'static str)> {
+    fn bit_flip_target(&self, _: &str) -> Option<(&'static str, &'static str)> {
         Some((database::BIT_FLIP_KEY, database::PADDED_VALUE.as_str()))
     }
 

@@ -33,6 +33,8 @@ pub(super) struct PodRegistry {
     next_container: u64,
     pub(super) is_registry_down: bool,
     pub(super) damage: HiddenVolumeDamage,
+    /// Called without this registry's lock whenever a pod has joined the network, before its containers start.
+    pub(super) on_pod_created: Option<Arc<dyn Fn() -> io::Result<()> + Send + Sync>>,
 }
 
 /// The effects of faults on the volumes of a run that their files do not show.
@@ -55,6 +57,7 @@ impl PodRegistry {
             next_container: 0,
             is_registry_down: false,
             damage: HiddenVolumeDamage::default(),
+            on_pod_created: None,
         }
     }
 

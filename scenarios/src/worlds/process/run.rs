@@ -52,7 +52,8 @@ pub(crate) fn run(
                     in_process_operator::start_in_process_operator(&world, request, interceptor)
                 }
             };
-            let pods = PodBackend::Processes(faults, access);
+            let pods =
+                PodBackend::Processes(super::ProcessLinkFaults::new(&faults), faults, access);
             let meter = overload::CpuWaitMeter::of_this_thread();
             let mut ran = simulated::run(&world, pods, start, request, events).await?;
             meter.discount_timing_failure(&mut ran.outcome);

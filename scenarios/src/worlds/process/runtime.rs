@@ -90,7 +90,12 @@ impl Drop for ProcessRuntime {
 impl ContainerRuntime for ProcessRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
         let mut pods = self.pods.lock();
-        pods.create_pod(sandbox).map_err(|error| StartFailed {
+        let (created, observer) = (pods.create_pod(sandbox), pods.on_pod_created.clone());
+        drop(pods);
+        if let Some(Err(error)) = observer.map(|observer| observer()) {
+            tracing::error!(%error, "failed to extend the network faults to a new pod");
+        }
+        created.map_err(|error| StartFailed {
             reason: "FailedCreatePodSandBox".into(),
             message: format!("failed to set up the network of pod {}: {error}", sandbox.name),
         })
