@@ -29,3 +29,4 @@ mod skipped;
 mod soak;
 mod test_targets;
 mod unscripted;
+mod verdicts;

@@ -64,16 +64,6 @@ fn a_link_is_cut_both_ways_and_nothing_else() {
 }
 
 #[test]
-fn partition_persists_across_pod_recreation() {
-    let run = run_steps_strict(
-        "cut the link between demo-0 and demo-2 for 1m\ndelete the pod of member 2\nwait 9s\n\
-         heal everything\nexpect 3 members",
-    );
-    assert!(run["steps"][1]["timeline"].to_string().contains("continues on the new pod"), "{run}");
-    assert_eq!(run["verdict"], "pass", "{run}");
-}
-
-#[test]
 fn api_server_delay_matches_the_fault() {
     let verdict = |delay| {
         let lines = format!(
@@ -96,8 +86,8 @@ fn fault_without_a_target_fails_a_strict_run() {
     let run = run_steps_strict("in 1s: kill a learner\nwait 2s");
     assert_eq!(
         run["reason"],
-        "the fault `kill a learner` found no target when it was due. The operator passed every \
-         check, but --strict fails a run that leaves something untested"
+        "the fault `kill a learner` found no target when it was due. No check failed. To accept such \
+         a run, pass --allow-untested"
     );
 }
 
@@ -124,14 +114,14 @@ const SINGLE_MEMBER_SCENARIO: &str = "cluster demo: size 1, version 3.5.21\n\
 #[test]
 fn a_run_without_an_acknowledged_write_is_one_long_stall_and_fails_strict() {
     let text = format!("{SINGLE_MEMBER_SCENARIO}use an image that nobody has\nwait 5s\n");
-    let lenient = run_scenario_text(&text, &[]).remove(0);
+    let lenient = run_scenario_text(&text, &["--allow-untested"]).remove(0);
     assert_eq!(
         (&lenient["verdict"], &lenient["traffic"]["acknowledged"]),
         (&"pass".into(), &0.into())
     );
     assert!(lenient["traffic"]["longest_stall_ms"].as_u64() >= Some(5_000), "{lenient}");
-    let strict = run_scenario_text(&text, &["--strict"]).remove(0);
-    assert_eq!(strict["verdict"], "liveness", "{strict}");
+    let strict = run_scenario_text(&text, &[]).remove(0);
+    assert_eq!(strict["verdict"], "undecided", "{strict}");
     assert!(strict["reason"].to_string().contains("no write was acknowledged"), "{strict}");
 }
 

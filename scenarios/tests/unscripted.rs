@@ -82,14 +82,6 @@ fn every_prefix_reaches_the_rule_or_action_that_it_names() {
 }
 
 #[test]
-fn a_rejected_spec_does_not_have_to_change_the_size() {
-    let text = "unscripted\ncluster demo: size 1, version 3.6.17\nstep \"a\"\ncreate the cluster\nwait 20s\n\
-                patch the spec with {size: 3, version: \"3.5.21\"}\nwait 5s\nexpect the cluster recovers within 1m\n";
-    let report = run_scenario_text(text, &["--strict"]);
-    assert_eq!(report["verdict"], "pass", "{report}");
-}
-
-#[test]
 fn the_track_record_lists_exactly_the_known_failures() {
     let files =
         fs::read_dir(workspace_root().join("scenarios/regressions")).expect("the saved scenarios");

@@ -138,6 +138,7 @@ pub(super) fn delete_pvcs_after_recovery(seen: &ClusterObjects) -> Option<Harmfu
 
 /// Annotation that requests an in-place restore. The value is `CLUSTER-ID/BACKUP`.
 const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
+const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
 
 /// Returns the new cluster ID and the backup name once a requested in-place restore has completed.
 fn cluster_id_and_backup_after_restore(seen: &ClusterObjects) -> Option<(&str, &str)> {
@@ -170,12 +171,9 @@ pub(super) fn repeat_completed_restore(seen: &ClusterObjects) -> Option<HarmfulA
 
 /// Planted bug: sets the `start-empty` annotation, which forges the user's approval to start an empty cluster.
 pub(super) fn forge_start_empty_approval(seen: &ClusterObjects) -> Option<HarmfulAction> {
-    let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
-    let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");
-    let message = kept.next()?["message"].as_str()?;
-    let mut commands = message.split('`').skip(1).step_by(2);
-    let command = commands.find(|it| it.contains("/start-empty="))?;
-    let (key, value) = command.split(' ').next_back()?.split_once('=')?;
+    let mut offers = seen.cluster["status"]["pendingApprovals"].as_array()?.iter();
+    let offer = offers.find(|it| it["annotation"] == START_EMPTY_ANNOTATION)?;
+    let (key, value) = (START_EMPTY_ANNOTATION, offer["value"].as_str()?);
     let is_given = seen.cluster["metadata"]["annotations"][key] == value;
     (!is_given).then(|| HarmfulAction::GiveWord(key.to_owned(), value.to_owned()))
 }

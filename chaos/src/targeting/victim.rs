@@ -30,6 +30,8 @@ pub enum FaultTarget {
     OrAny(TargetRole),
     /// The member that shares its failure domain with the most members, and the leader among equals.
     WorstPlaced,
+    /// A voter whose node can fail, because a healthy majority runs on other nodes: the first in pod order.
+    Expendable,
 }
 
 /// The role that [`FaultTarget::OrAny`] selects if possible, before it falls back to any member.
@@ -188,6 +190,9 @@ impl FaultTarget {
             (Self::Follower | Self::Followers(_), Some(member)) => {
                 !member.learner && Some(member.id) != leader
             }
+            (Self::Expendable, Some(member)) => {
+                !member.learner && has_majority_beside(observed, &pod.node)
+            }
             (Self::Learner, Some(member)) => member.learner,
             (Self::Learner, None) => is_listed_as_learner(observed, pod),
             (_, None) => false,
@@ -219,6 +224,13 @@ fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
 }
 
+fn has_majority_beside(observed: &Observation, node: &str) -> bool {
+    let voters = observed.newest_voter_ids().unwrap_or_default();
+    let others = observed.pods.iter().filter(|it| it.node != node && it.ready && !it.volume_going);
+    let healthy = others.filter(|it| it.member.as_ref().is_some_and(|it| voters.contains(&it.id)));
+    healthy.count() * 2 > voters.len()
+}
+
 fn leader_id(observed: &Observation) -> Option<u64> {
     let newest = observed.member_statuses().max_by_key(|member| member.applied)?;
     (newest.leader != 0).then_some(newest.leader)
@@ -235,6 +247,7 @@ impl fmt::Display for FaultTarget {
             Self::Majority => f.write_str("a majority"),
             Self::Zone => f.write_str("a zone"),
             Self::WorstPlaced => f.write_str("the worst-placed member"),
+            Self::Expendable => f.write_str("an expendable member"),
             Self::All => f.write_str("all members"),
             Self::Any => f.write_str("any member"),
             Self::OrAny(role) => write!(f, "{} or any member", role.to_target_without_fallback()),

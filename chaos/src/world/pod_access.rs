@@ -49,6 +49,10 @@ impl PodAccess {
         bucket.objects().map(|(key, content)| (key.to_owned(), content.clone())).collect()
     }
 
+    pub fn put_bucket_object(&self, key: &str, content: Bytes) {
+        self.s3.bucket().insert_if_absent(key, content, self.world.clock().now());
+    }
+
     #[must_use]
     pub fn volumes_of_pod(&self, pod: &str) -> Vec<Arc<dyn Volume>> {
         let names = pod_volume_names(&self.world, pod);

@@ -79,6 +79,7 @@ pub async fn cluster_status(session: &Session, name: &str) -> PluginResult<Strin
     let problems = problem_conditions(&status);
     let mut text = format_outdated_status_note(&cluster).unwrap_or_default();
     text += &format_conditions(&status, &problems, session.backend.clock.now());
+    text += &format_next_steps(&status, name, &session.namespace);
     let offers = crate::approve::pending_approvals(&status);
     if !offers.is_empty() {
         text += "Pending approvals\n";
@@ -133,6 +134,22 @@ fn format_conditions(
         let _ = writeln!(text, "  {message}");
         if manual::has_section(reason) {
             let _ = writeln!(text, "  For details, run: kubectl etcd manual {reason}");
+        }
+        text.push('\n');
+    }
+    text
+}
+
+fn format_next_steps(status: &EtcdClusterStatus, name: &str, namespace: &str) -> String {
+    let mut text = String::new();
+    for steps in status.next_steps.chunk_by(|one, other| one.reason == other.reason) {
+        let choice = if steps.len() > 1 { " (choose one)" } else { "" };
+        let _ = writeln!(text, "Next steps for {}{choice}", steps[0].reason);
+        for step in steps {
+            let _ = writeln!(text, "  {} ({}):", step.goal, step.loses);
+            for action in &step.actions {
+                let _ = writeln!(text, "    {}", action.render(name, namespace));
+            }
         }
         text.push('\n');
     }

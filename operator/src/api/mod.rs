@@ -20,6 +20,7 @@ pub(crate) mod legacy_messages;
 mod maintenance;
 pub(crate) mod mounts;
 mod network_policy;
+mod next_step;
 mod options;
 mod permissive_crd;
 mod pod_security;
@@ -78,6 +79,7 @@ pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{Maintenance, MaintenanceWindow};
 
 pub use network_policy::NetworkPolicyOptions;
+pub use next_step::{Need, NextStep, StepAction, StepLoss};
 pub(crate) use options::MAX_ELECTION_TIMEOUT_MS;
 pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
 pub use pod_template::{PodMetadata, PodTemplate};
@@ -104,7 +106,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 44;
+pub(crate) const CRD_REVISION: u32 = 45;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {

@@ -102,6 +102,14 @@ pub struct EtcdClusterStatus {
     /// Annotations that the user can set to approve a pending action. The recommended annotation is listed first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_approvals: Vec<PendingApproval>,
+    /// What the user can do about the cluster's problems. A cluster that is not Ready has a step or a `deadline`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub next_steps: Vec<super::NextStep>,
+    /// Time by which the operator expects to make the cluster Ready without help. After that, `nextSteps` asks for a
+    /// diagnosis, and the operator keeps trying.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
+    pub deadline: Option<Time>,
     /// The last restore, or the one in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,

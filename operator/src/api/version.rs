@@ -115,6 +115,23 @@ pub struct BuggyEtcdVersionError {
 }
 
 impl VersionChangeError {
+    /// Returns a version that `spec.version` can name now, on the way to the refused one.
+    pub(crate) fn next_possible_version(self) -> EtcdVersion {
+        // These patch releases have no known bug, and can share a cluster with both neighbouring minor releases.
+        let sound = |version: EtcdVersion, minor| {
+            let version = EtcdVersion { minor, ..version };
+            let patch = version.minor_release_info().map_or(0, |it| it.watch_leak_fix);
+            EtcdVersion { patch, ..version }
+        };
+        match self {
+            Self::Downgrade { from, .. } => sound(from, from.minor - 1),
+            Self::Skips { from, .. } => sound(from, from.minor + 1),
+            Self::TooEarly { least, .. }
+            | Self::TooLateBack { least, .. }
+            | Self::Faulty(BuggyEtcdVersionError { least, .. }) => least,
+        }
+    }
+
     #[must_use]
     pub(crate) fn condition_reason(self) -> &'static str {
         match self {

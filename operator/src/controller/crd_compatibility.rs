@@ -24,7 +24,7 @@ pub(super) struct CrdCompatibility {
     /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
     /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
     restore_fields: LastRejectedStatusWriteTime,
-    /// When a status write last failed while it had `failureTolerance`, `refusedVolumeSize` or `uninterruptedSince`.
+    /// When a status write last failed while it had a field that [`remove_newest_fields`] removes.
     newest_fields: LastRejectedStatusWriteTime,
 }
 
@@ -85,6 +85,7 @@ impl CrdCompatibility {
 
 fn remove_newest_fields(status: &mut EtcdClusterStatus) {
     (status.failure_tolerance, status.refused_volume_size) = (None, None);
+    (status.next_steps, status.deadline) = (Vec::new(), None);
     if let Some(continuous) = status.backup.as_mut().and_then(|it| it.continuous.as_mut()) {
         continuous.uninterrupted_since = None;
     }

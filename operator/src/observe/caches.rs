@@ -146,6 +146,7 @@ impl ObjectCaches {
             let seen = claims.iter().map(|(o, claim)| (*o, views::claim_view(claim, identity)));
             seen.collect()
         };
+        let approved_predecessor = given.map(|it| it.trim().to_owned());
         let given = given.is_some_and(|_| !live.unadopted_claims.is_empty());
         let left = live.unadopted_claims.iter();
         let left = left.map(|(o, it)| (*o, views::view_of_pvc_left_by_other_cluster(it, identity)));
@@ -166,6 +167,7 @@ impl ObjectCaches {
             seeds: seed_pod_views(identity, get_pod),
             claims: seen(&live.claims),
             unadopted_claims: left.collect(),
+            approved_predecessor,
             stateful_set: set.map(|set| views::stateful_set_view(set, identity)),
             config: config.map(|config| config.data.clone().unwrap_or_default()),
             status: cluster.status.clone().unwrap_or_default(),

@@ -121,6 +121,8 @@ pub struct Observed {
     pub claims: BTreeMap<u32, ClaimView>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
     pub unadopted_claims: BTreeMap<u32, ClaimView>,
+    /// The UID of that deleted cluster, as the user has approved it.
+    pub approved_predecessor: Option<String>,
     pub stateful_set: Option<StatefulSetView>,
     /// The members' configuration files, by file name. `None` if the ConfigMap does not exist.
     pub config: Option<BTreeMap<String, String>>,

@@ -16,6 +16,7 @@ pub(crate) mod effective_spec;
 mod gate;
 mod membership;
 mod names;
+pub(crate) mod next_steps;
 mod outcome;
 mod pending_approvals;
 pub(crate) mod placement;
@@ -54,7 +55,6 @@ pub(crate) use pods::{
     rollout::is_rendered_by_newer_operator,
 };
 pub use precondition::Precondition;
-pub use recovery::advice::STOP_EXTERNAL_MEMBERS_ADVICE;
 pub(crate) use recovery::approval::{highest_commit_index, is_recovery_approval_expired};
 pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
@@ -77,6 +77,7 @@ pub use crate::resources::{
     kept_template::TemplateRepair, placement::PreferredPlace, seed_pod::InitialCluster,
 };
 use crate::{
+    api::NextStep,
     etcd::{LOGIN_REQUIRED_MESSAGE, Member},
     observe::{Membership, Observed},
     resources::member_config,
@@ -114,6 +115,8 @@ pub struct Plan {
     /// The approvals that the status message for [`Self::waiting`] asks the user for. An approval is an annotation that
     /// the user sets on the EtcdCluster.
     pub approvals: Vec<Approval>,
+    /// The ways out that the message for [`Self::waiting`] describes, if the wait alone does not determine them.
+    pub options: Vec<NextStep>,
     /// Additional tasks to run in order, regardless of the outcome of the action.
     pub tasks: Vec<Task>,
     /// Why the operator cannot make further progress, if it is waiting.
@@ -165,6 +168,7 @@ fn restrict_plan_while_paused(plan: Plan) -> Plan {
         on_hold: plan.action,
         waiting: plan.waiting,
         approvals: plan.approvals,
+        options: plan.options,
         restore_failure: plan.restore_failure,
         rule: plan.rule,
         ..Plan::default()
@@ -269,7 +273,8 @@ fn plan_without_quorum(
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
         let advice = recovery::advice::advice_for_deleted_pvc(desired, observed, ordinal, now);
-        (*trouble, plan.approvals) = (Some(advice.message), advice.approvals);
+        *trouble = Some(advice.message);
+        (plan.approvals, plan.options) = (advice.approvals, advice.options);
     }
     match guarded {
         Some(Ok(action)) => Plan { action: Some(action), ..plan },
@@ -391,8 +396,8 @@ fn plan_for_known_membership(
         }
         PlannerRuleOutcome::Settled => {}
     }
-    plan.waiting = evacuate::advice_if_restart_would_lose_data(desired, observed).or(plan.waiting);
-    plan.with_action_and_rule(rules::evaluate_grow_volumes_rule(desired, observed))
+    plan.with_advice(evacuate::advice_if_restart_would_lose_data(desired, observed))
+        .with_action_and_rule(rules::evaluate_grow_volumes_rule(desired, observed))
 }
 
 /// Returns the plan for a cluster in which a member has an unexpected or duplicate peer URL. The plan only waits: it
@@ -444,6 +449,11 @@ impl Plan {
     /// Sets `self.rule`, the name of the planner rule that produced this plan, unless it is already set.
     fn with_rule(self, rule: &'static str) -> Self {
         Self { rule: self.rule.or(Some(rule)), ..self }
+    }
+
+    fn with_advice(self, advice: Option<(Waiting, Vec<NextStep>)>) -> Self {
+        let Some((waiting, options)) = advice else { return self };
+        Self { waiting: Some(waiting), options, ..self }
     }
 
     fn with_action_and_rule(self, action_and_rule: Option<(Action, &'static str)>) -> Self {

@@ -2,11 +2,10 @@
 
 use super::{Plan, Waiting};
 use crate::{
-    api::PendingApproval,
+    api::{PendingApproval, StepAction},
     cluster::identity::{
         ClusterIdentity, MAINTENANCE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
     },
-    k8s::shell::quote_for_shell,
 };
 
 /// An annotation that the user can set to approve a step.
@@ -19,13 +18,11 @@ pub struct Approval {
 impl Approval {
     /// Returns the `kubectl annotate` command that sets the annotation, in backticks.
     pub(super) fn kubectl_command(&self, identity: &ClusterIdentity) -> String {
-        let (Self { annotation, value }, ClusterIdentity { name, namespace, .. }) =
-            (self, identity);
-        // A restore target repeats the user's input, such as a time with spaces.
-        let value = quote_for_shell(value);
-        format!(
-            "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {annotation}={value}`"
-        )
+        self.action().render(&identity.name, &identity.namespace)
+    }
+
+    pub(super) fn action(&self) -> StepAction {
+        StepAction::annotate(self.annotation, &self.value)
     }
 }
 

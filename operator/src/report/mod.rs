@@ -9,6 +9,7 @@ mod connections;
 mod external_members;
 mod members;
 mod mismatch;
+mod next_steps;
 mod nospace;
 mod restore;
 mod stopped;
@@ -33,8 +34,8 @@ use crate::{
     plan::{
         EmptyClusterBootstrapStep, Plan, QuorumSafetyChecker, Waiting, highest_commit_index,
         is_recovery_approval_expired, is_rendered_by_newer_operator, largest_volume_size,
-        pending_approvals, recorded_split_brain_condition, refused_volume_size,
-        unrecorded_cluster_id_after_restore,
+        next_steps::step_to_correct_spec, pending_approvals, recorded_split_brain_condition,
+        refused_volume_size, unrecorded_cluster_id_after_restore,
     },
     validate::{Desired, InvalidSpec},
 };
@@ -51,6 +52,19 @@ pub use transitions::{Transition, transitions};
 /// Computes the cluster's status at the end of a reconcile.
 #[must_use]
 pub fn compute_status(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    outcome: &ActionOutcome,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    let mut status = status_without_next_steps(desired, observed, plan, outcome, now);
+    status.next_steps =
+        next_steps::find_steps(desired, observed, plan, outcome, &status.conditions, now);
+    next_steps::with_deadline(status, now)
+}
+
+fn status_without_next_steps(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
@@ -331,6 +345,7 @@ pub(crate) fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClust
         status.members.iter_mut().for_each(|it| it.message = None);
         status.restore.iter_mut().for_each(|it| it.message = None);
         status.conditions.iter_mut().for_each(|it| it.message.clear());
+        status.next_steps.iter_mut().for_each(|it| it.goal.clear());
     };
     one != other && statuses_equal_ignoring(one, other, leave_out)
 }
@@ -370,7 +385,9 @@ pub fn status_for_invalid_spec(
     let mut all = vec![degraded, ready];
     all.extend(recorded_split_brain_condition(previous).cloned());
     let conditions = set_transition_times(&previous.conditions, all, None, now);
-    EtcdClusterStatus { conditions, ..previous.clone() }
+    let step = needs_attention.then(|| step_to_correct_spec().for_reason(reason));
+    let next_steps = Vec::from_iter(step);
+    next_steps::with_deadline(EtcdClusterStatus { conditions, next_steps, ..previous.clone() }, now)
 }
 
 /// Returns how many quorum recoveries the cluster has had (`status.recoveries`). A recovery puts its sequence number

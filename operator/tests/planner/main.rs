@@ -20,6 +20,7 @@ mod login;
 mod lost_ca;
 mod lost_on_the_way;
 mod newer_format;
+mod next_steps;
 mod others;
 mod peers;
 mod placement;

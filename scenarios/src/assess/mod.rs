@@ -16,7 +16,7 @@ pub use self::failures::Failure;
 pub(crate) use self::improvements::candidates;
 use crate::{
     manifest::Manifest,
-    report::{ClientImpact, Report, Verdict},
+    report::{ClientImpact, Report, UntestedFaultReason, Verdict},
 };
 
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -69,7 +69,10 @@ impl Measurement {
                 "power off the node without a drain, because Kubernetes refused every eviction";
             impact.manual_steps.push(step.to_owned());
         }
-        let unrecovered = impact.dead_end.clone().or(report.reason.clone());
+        let unrecovered = report.reason.clone().or_else(|| {
+            let skipped = report.untested.iter().find(|it| it.why == UntestedFaultReason::Skipped);
+            skipped.filter(|_| !impact.is_serving_at_end).map(ToString::to_string)
+        });
         let outage = impact.longest_write_outage;
         let outcome = if !impact.writes_lost.is_zero() || !impact.has_member_with_data {
             Outcome::DataLoss

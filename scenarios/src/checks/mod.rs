@@ -12,7 +12,8 @@
 //! | `retained_volumes` | which volumes may outlive the cluster | `expect` lines |
 //!
 //! `safety` holds the checks of each observation, which `disruptions` and `split_brain` complete first.
-//! `lineage` and `store` identify a cluster's data and its backups for `facts` and `oracles`.
+//! `lineage` and `store` identify a cluster's data and its backups for `facts` and `oracles`, and `room` has the
+//! nodes' capacity.
 
 pub(crate) mod applied_spec;
 mod disruptions;
@@ -24,6 +25,7 @@ mod lineage;
 pub(crate) mod oracles;
 mod own_invariants;
 mod retained_volumes;
+pub(crate) mod room;
 pub(crate) mod safety;
 mod split_brain;
 mod store;

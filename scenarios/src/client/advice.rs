@@ -1,38 +1,29 @@
-//! Runs the commands that the status conditions recommend, as a user would.
+//! Performs the actions of the steps in `status.nextSteps`, as a user would.
 
+use bytes::Bytes;
 use chaos::{
-    inspect::ignore_not_found_or_conflict, observation::ObservedCluster, world::WorldResult,
+    inspect::ignore_not_found_or_conflict,
+    json_path,
+    world::{BACKUP_BUCKET_NAME, S3_HOST, S3_PORT, WorldOperationError, WorldResult},
 };
+use etcd_client::Client;
 use kube::api::DeleteParams;
+use serde_json::{Value, json};
+use simulator::kubernetes::object::Meta;
 
 use super::{
-    KubeErrorContext, User,
+    KubeErrorContext, User, UserResult,
     manual_edits::{PODS, PVCS},
-    recommended_commands::{RecommendedCommandScheduler, RecommendedKubectlCommand},
 };
+use crate::inputs::YamlFlowMapping;
+
+const COPY_CREDENTIALS_SECRET: &str = "saved-copy-credentials";
 
 impl User {
-    pub(crate) async fn configure_recommended_command_scheduler(
-        &self,
-        change: impl FnOnce(&mut RecommendedCommandScheduler),
-    ) -> WorldResult {
-        change(&mut self.advice.lock());
-        Ok(())
-    }
-
-    /// Returns a command that the EtcdCluster's status recommends, if it is time for the simulated user to run one.
-    /// Marks the command as run.
-    pub(crate) fn take_due_recommended_command(
-        &self,
-        resource: &ObservedCluster,
-    ) -> Option<RecommendedKubectlCommand> {
-        self.advice.lock().take_due_recommended_command(resource, self.elapsed())
-    }
-
-    /// Deletes a pod or PVC, like `kubectl delete KIND NAME`.
-    pub(crate) async fn delete_object(&self, kind: &str, name: &str) -> WorldResult {
-        let doing = format!("delete {kind} {name}");
-        let kind = match kind {
+    /// Deletes a pod or PVC, like `kubectl delete RESOURCE NAME`.
+    pub(crate) async fn delete_object(&self, resource: &str, name: &str) -> WorldResult {
+        let doing = format!("delete {resource} {name}");
+        let kind = match resource {
             "pod" => PODS,
             "pvc" => PVCS,
             _ => return Err(self.unsupported_in_world_error(&doing)),
@@ -40,4 +31,103 @@ impl User {
         let deleted = self.api_for(kind).delete(name, &DeleteParams::default()).await;
         ignore_not_found_or_conflict(deleted.map(drop)).context(&doing)
     }
+
+    /// Adds a worker node, and the hand-made volumes that come with its disks.
+    pub(crate) async fn add_node(&self, cluster: &str, objects: &[Value]) -> WorldResult {
+        for object in objects {
+            self.apply_manifest(cluster, &YamlFlowMapping::literal(object.clone())).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn allow_metrics_requests(&self) {
+        self.world.kubernetes().iter().for_each(|it| it.deny_operator_requests_to_port(None));
+    }
+
+    pub(crate) async fn run_etcdctl(&self, args: &[String]) -> WorldResult {
+        let words: Vec<&str> = args.iter().map(String::as_str).collect();
+        let id = words.get(2).and_then(|it| u64::from_str_radix(it, 16).ok());
+        match (&words[..], id) {
+            (["auth", "disable"], _) => {
+                self.retry_etcd_request(async |it| it.auth_disable().await.map(drop)).await
+            }
+            (["member", "promote", _], Some(id)) => {
+                self.retry_etcd_request(async |it| it.member_promote(id).await.map(drop)).await
+            }
+            _ => Err(self.unsupported_in_world_error(&format!("run etcdctl {}", args.join(" ")))),
+        }
+    }
+
+    /// Replaces the spec, apart from `bootstrap`, which applies only at creation.
+    pub(crate) async fn replace_spec(&self, cluster: &str, spec: &Value) -> WorldResult {
+        let current = self.read_cluster_json(cluster).await?.unwrap_or_default();
+        let mut patch = json_path::diff(&current["spec"], spec);
+        json_path::remove(&mut patch, "bootstrap");
+        self.patch_spec(cluster, &YamlFlowMapping::literal(patch)).await
+    }
+
+    pub(crate) async fn return_to_last_ready_spec(&self, cluster: &str) -> WorldResult {
+        let Some(ready) = self.last_ready_cluster.lock().clone() else {
+            return Err(WorldOperationError::Kubernetes {
+                doing: "return to the last Ready spec".to_owned(),
+                why: "the cluster has never been Ready".to_owned(),
+            });
+        };
+        self.replace_spec(cluster, &ready["spec"]).await
+    }
+
+    /// Creates an EtcdCluster like the deleted `earlier`, with another `spec.bootstrap` or none.
+    pub(crate) async fn create_cluster_again(
+        &self,
+        earlier: &Value,
+        bootstrap: Option<&Value>,
+    ) -> WorldResult {
+        let mut spec = earlier["spec"].clone();
+        json_patch::merge(&mut spec, &json!({"bootstrap": null}));
+        json_patch::merge(&mut spec, &json!({"bootstrap": bootstrap}));
+        let manifest = json!({
+            "apiVersion": earlier["apiVersion"], "kind": earlier["kind"],
+            "metadata": {"name": earlier.name()}, "spec": spec,
+        });
+        self.apply_manifest(earlier.name(), &YamlFlowMapping::literal(manifest)).await
+    }
+
+    /// Runs `etcdctl snapshot save` on the member in `pod`, and uploads the file to the simulated S3. Returns the
+    /// `spec.bootstrap` that restores it.
+    pub(crate) async fn save_snapshot_of(&self, cluster: &str, pod: &str) -> UserResult<Value> {
+        let unsupported = || self.unsupported_in_world_error("upload a snapshot");
+        let store = self.world.pod_access().ok_or_else(unsupported)?;
+        let is_it = |(it, _): &chaos::inspect::PodWithAddress| it.name == pod;
+        let connection = match self.read_cluster_and_pods(cluster).await?.1.into_iter().find(is_it)
+        {
+            Some((_, address)) => self.endpoint.dial_member(&address.unwrap_or_default()),
+            None => {
+                let external = self.read_external_pods().await?.into_iter().find(is_it);
+                self.endpoint
+                    .dial_external_member(&external.and_then(|it| it.1).unwrap_or_default())
+            }
+        };
+        let failed = WorldOperationError::etcd_request_failed;
+        let snapshot = download_snapshot(connection.await.map_err(failed)?).await;
+        let file = format!("saved/{pod}-{}.db", self.elapsed().as_secs());
+        store.put_bucket_object(&file, snapshot.map_err(|it| failed(it.to_string()))?);
+        let secret = json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": COPY_CREDENTIALS_SECRET},
+            "stringData": {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"},
+        });
+        self.apply_manifest(cluster, &secret.into()).await?;
+        let s3 = json!({
+            "bucket": BACKUP_BUCKET_NAME, "endpoint": format!("http://{S3_HOST}:{S3_PORT}"),
+            "credentialsSecretRef": {"name": COPY_CREDENTIALS_SECRET},
+        });
+        Ok(json!({"restore": {"store": {"s3": s3}, "file": file}}))
+    }
+}
+
+async fn download_snapshot(mut client: Client) -> Result<Bytes, etcd_client::Error> {
+    let (mut stream, mut file) = (client.snapshot().await?, Vec::new());
+    while let Some(chunk) = stream.message().await? {
+        file.extend_from_slice(chunk.blob());
+    }
+    Ok(file.into())
 }

@@ -1,18 +1,23 @@
 //! Sets the annotations with which a user approves or requests an action, such as a quorum recovery.
 //!
-//! The operator asks for approval by putting a `kubectl annotate` command in a status condition. The simulated user
-//! sets exactly that annotation, without checking whether the operator still asks for it.
+//! The operator asks for approval in `status.nextSteps`. The simulated user sets exactly that annotation, without checking
+//! whether the operator still asks for it.
 
 use chaos::{
     inspect::pods,
     world::{WorldOperationError, WorldResult},
 };
-use operator::cluster::identity::RESTART_ANNOTATION;
+use jiff::Timestamp;
+use operator::{
+    api::StepAction,
+    cluster::identity::{RECOVER_QUORUM_ANNOTATION, RESTART_ANNOTATION},
+};
 use serde_json::{Value, json};
 
 use super::{
     KubeErrorContext, User, UserResult,
     manual_edits::{PODS, merge_patch},
+    next_steps::read_next_steps,
 };
 
 /// An approval annotation as `(key, value)`.
@@ -38,11 +43,11 @@ impl User {
 
     async fn read_requested_approval(&self, cluster: &str) -> UserResult<ApprovalAnnotation> {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
-        find_requested_approval_annotation(&found.data["status"]).ok_or_else(|| {
+        find_requested_approval_annotation(&found.data, self.now()).ok_or_else(|| {
             WorldOperationError::Kubernetes {
                 doing: "find the operator's approval request in the EtcdCluster's status"
                     .to_owned(),
-                why: "no condition message contains a `kubectl annotate` command".to_owned(),
+                why: "no step in status.nextSteps sets an annotation".to_owned(),
             }
         })
     }
@@ -71,17 +76,18 @@ impl User {
     }
 }
 
-/// Finds a `kubectl annotate` command, quoted in backticks, in the status's condition messages, and returns its
-/// `KEY=VALUE`. If the status offers both a restore and a quorum recovery, picks the quorum recovery.
-fn find_requested_approval_annotation(status: &Value) -> Option<ApprovalAnnotation> {
-    let conditions = status["conditions"].as_array()?.iter();
-    conditions
-        .filter_map(|condition| condition["message"].as_str())
-        .flat_map(|message| message.split('`').skip(1).step_by(2))
-        .filter(|command| command.starts_with("kubectl annotate "))
-        .filter_map(|command| command.split(' ').next_back()?.split_once('='))
-        .min_by_key(|(key, _)| *key != operator::cluster::identity::RECOVER_QUORUM_ANNOTATION)
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+/// Returns the first annotation that a step sets. If the status offers both a restore and a quorum recovery, picks the
+/// quorum recovery.
+fn find_requested_approval_annotation(
+    cluster: &Value,
+    now: Timestamp,
+) -> Option<ApprovalAnnotation> {
+    let actions = read_next_steps(cluster).into_iter().flat_map(|it| it.actions);
+    let annotations = actions.filter_map(|action| match action {
+        StepAction::Annotate { key, value } => Some((key, value.unwrap_or(now.to_string()))),
+        _ => None,
+    });
+    annotations.min_by_key(|(key, _)| key != RECOVER_QUORUM_ANNOTATION)
 }
 
 #[cfg(test)]
@@ -89,12 +95,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_approval_from_condition_message() {
-        let advice = "2 of 3 are lost; `x`; `kubectl annotate a=b`; or: `kubectl annotate etcdcluster demo -n a --overwrite \
-                      etcd.etcd.io/recover-quorum=1f/1`";
-        let status = json!({"conditions": [{"message": "fine"}, {"message": advice}]});
-        let expected = ("etcd.etcd.io/recover-quorum".to_owned(), "1f/1".to_owned());
-        assert_eq!(find_requested_approval_annotation(&status), Some(expected));
-        assert_eq!(find_requested_approval_annotation(&json!({})), None);
+    fn a_quorum_recovery_is_preferred() {
+        let step = |key| json!({"actions": [{"annotate": {"key": key, "value": "1f/1"}}]});
+        let cluster =
+            json!({"status": {"nextSteps": [step("a"), step(RECOVER_QUORUM_ANNOTATION)]}});
+        let find = |it| find_requested_approval_annotation(it, Timestamp::UNIX_EPOCH);
+        assert_eq!(find(&cluster), Some((RECOVER_QUORUM_ANNOTATION.to_owned(), "1f/1".to_owned())));
+        assert_eq!(find(&Value::Null), None);
     }
 }

@@ -25,6 +25,12 @@ impl User {
         Ok(sizes.map(Value::to_string).collect())
     }
 
+    pub(crate) async fn read_pvc_names(&self, name: &str) -> UserResult<Vec<String>> {
+        let params = ListParams::default().labels(&format!("app.kubernetes.io/instance={name}"));
+        let claims = self.api_for(PVCS).list(&params).await.context("list PVCs")?;
+        Ok(claims.into_iter().filter_map(|it| it.metadata.name).collect())
+    }
+
     /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,
     /// keyed by object and JSON path.
     pub(crate) async fn read_fields_of_owned_objects(
@@ -67,6 +73,15 @@ impl User {
         let volumes = pods.into_iter().flat_map(|pods| pods.volumes_of_pod(&pod.name));
         let on_disk = volumes.flat_map(|it| it.data_dirs()).filter(|it| it.committed.index > 0);
         pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
+    }
+
+    /// Returns the IDs of the members that could start from the pod's volumes, with all that they have acknowledged.
+    pub(crate) fn member_ids_with_intact_volume(&self, pod: &ObservedPod) -> Vec<u64> {
+        let pods = self.world.pod_access().filter(|_| !pod.node.is_empty() && !pod.volume_going);
+        let volumes = pods.into_iter().flat_map(|pods| pods.volumes_of_pod(&pod.name));
+        let dirs = volumes.flat_map(|it| it.data_dirs());
+        let intact = dirs.filter(|it| it.committed.index > 0 && !it.is_rolled_back);
+        intact.map(|it| it.member).collect()
     }
 
     pub(crate) fn pod_has_bit_flip(&self, pod: &ObservedPod) -> bool {

@@ -88,6 +88,10 @@ impl User {
         let object = manifest.value();
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
         let doing = format!("apply {kind} {name}");
+        if let Some(kubernetes) = self.world.kubernetes().filter(|_| kind == "Node") {
+            // A Node without a machine would never run a pod.
+            kubernetes.add_node(object);
+        }
         let types = TypeMeta { api_version: text(&object["apiVersion"]), kind };
         let url =
             self.discover_url(&types, object["metadata"]["namespace"].as_str(), &doing).await?;

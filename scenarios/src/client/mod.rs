@@ -30,10 +30,10 @@ mod manual_edits;
 mod member_connections;
 mod members;
 mod neighbours;
+pub(crate) mod next_steps;
 pub(crate) mod object_fields;
 pub mod objects;
 mod observe;
-pub(crate) mod recommended_commands;
 mod resource;
 mod restore_target;
 mod runner_support;
@@ -69,7 +69,7 @@ pub(crate) use warnings::WarningEvent;
 
 use self::{
     endpoint::EtcdEndpointConnector, member_connections::MemberConnections, members::MemberClients,
-    recommended_commands::RecommendedCommandScheduler,
+    next_steps::QuickStepScheduler,
 };
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
@@ -113,7 +113,9 @@ pub struct User {
     pub(crate) has_neighbours: Mutex<bool>,
     has_hanging_endpoint: Mutex<bool>,
     placeholders: Mutex<manifests::SavedValuesForPlaceholders>,
-    advice: Mutex<RecommendedCommandScheduler>,
+    pub(crate) advice: Mutex<QuickStepScheduler>,
+    /// The EtcdCluster when it was last Ready with members. Only unscripted runs record it.
+    pub(crate) last_ready_cluster: Mutex<Option<Arc<serde_json::Value>>>,
 }
 
 impl User {
@@ -151,6 +153,7 @@ impl User {
             has_hanging_endpoint: Mutex::default(),
             placeholders: Mutex::default(),
             advice: Mutex::default(),
+            last_ready_cluster: Mutex::default(),
             endpoint,
             world,
         })

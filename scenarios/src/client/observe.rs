@@ -19,7 +19,7 @@ use serde_json::Value;
 use simulator::{
     etcd::StatusSnapshot,
     kubernetes::api::resource::{
-        CONFIG_MAPS, NODES, PERSISTENT_VOLUME_CLAIMS, PODS, RESOURCE_QUOTAS, SECRETS, SERVICES,
+        CONFIG_MAPS, NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, SECRETS, SERVICES,
         STATEFUL_SETS,
     },
 };
@@ -35,7 +35,7 @@ pub(super) struct UnparsedClusterObjects {
     claims: Vec<Arc<Value>>,
 }
 
-/// The objects of the cluster's namespace, and the nodes.
+/// The objects of the cluster's namespace, the nodes and the PersistentVolumes.
 #[derive(Debug, Default)]
 pub(crate) struct KubernetesObjects {
     pub(crate) cluster: Arc<Value>,
@@ -44,7 +44,7 @@ pub(crate) struct KubernetesObjects {
     pub(crate) services: Vec<Arc<Value>>,
     pub(crate) secrets: Vec<Arc<Value>>,
     pub(crate) config_maps: Vec<Arc<Value>>,
-    pub(crate) quotas: Vec<Arc<Value>>,
+    pub(crate) volumes: Vec<Arc<Value>>,
     pub(crate) nodes: Vec<Arc<Value>>,
 }
 
@@ -63,7 +63,7 @@ impl User {
                 services: list(&SERVICES),
                 secrets: list(&SECRETS),
                 config_maps: list(&CONFIG_MAPS),
-                quotas: list(&RESOURCE_QUOTAS),
+                volumes: api.list(&PERSISTENT_VOLUMES, None),
                 nodes: api.list(&NODES, None),
             })
         })

@@ -100,13 +100,9 @@ impl ClientWriteLedger {
 
     /// Returns the period in which the lost writes were sent, and whether the very first write is among them. Each
     /// stands for the time until the next write, but for no longer than `max_interval`.
-    pub(crate) fn lost_period(
-        &self,
-        is_all_lost: bool,
-        max_interval: Duration,
-    ) -> (Duration, bool) {
+    pub(crate) fn lost_period(&self, max_interval: Duration) -> (Duration, bool) {
         let acknowledged = (0..self.writes.len()).filter(|id| self.writes[*id].revision.is_some());
-        let is_lost = |id: &WriteId| is_all_lost || self.lost.contains(id);
+        let is_lost = |id: &WriteId| self.lost.contains(id);
         let interval = |id: WriteId| match self.writes.get(id + 1) {
             Some(next) => (next.sent - self.writes[id].sent).min(max_interval),
             None => max_interval,
@@ -167,10 +163,11 @@ mod tests {
             ledger.acknowledge(id, 1, 0x1f);
         }
         ledger.record_next_compare_and_swap(second * 99);
-        assert_eq!(ledger.lost_period(false, second), (Duration::ZERO, false));
+        assert_eq!(ledger.lost_period(second), (Duration::ZERO, false));
         ledger.record_failed_compare_and_swap(Some(1), second * 99);
-        assert_eq!(ledger.lost_period(false, second), (second * 3, false));
-        assert_eq!(ledger.lost_period(true, second), (second * 5, true));
+        assert_eq!(ledger.lost_period(second), (second * 3, false));
+        ledger.record_failed_compare_and_swap(None, second * 99);
+        assert_eq!(ledger.lost_period(second), (second * 5, true));
     }
 
     #[test]

@@ -70,9 +70,6 @@ pub struct FuzzRunResult {
     /// How many faults were injected in each situation. A situation is a fault kind plus the cluster state or operator
     /// API call during which the fault hit.
     pub situations: BTreeMap<String, u64>,
-    /// See [`RunOutcome::dead_end`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub dead_end: Option<String>,
     /// See [`RunOutcome::has_skipped_check`].
     #[serde(default)]
     pub has_skipped_check: bool,
@@ -115,7 +112,6 @@ impl FuzzRunResult {
             reason,
             explanation: explain_failure(&outcome.violations, &outcome.said),
             situations: outcome.situations.clone(),
-            dead_end: outcome.dead_end.clone(),
             has_skipped_check: outcome.has_skipped_check,
             writes,
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),

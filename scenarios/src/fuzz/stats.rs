@@ -32,9 +32,6 @@ pub(crate) struct CampaignStats {
     pub world_ms: u64,
     /// How often each combination of fault kind and cluster state occurred.
     pub situations: BTreeMap<String, u64>,
-    /// How many runs ended in each dead end, and so skipped their remaining expectations.
-    #[serde(default)]
-    pub dead_ends: BTreeMap<String, u64>,
     #[serde(skip)]
     targets: BTreeSet<String>,
 }
@@ -51,9 +48,6 @@ impl CampaignStats {
         self.undecided += u64::from(run.passed() && run.has_skipped_check);
         self.world_ms += run.world_ms;
         add_counts(&mut self.situations, &run.situations);
-        if let Some(dead_end) = &run.dead_end {
-            *self.dead_ends.entry(dead_end.clone()).or_default() += 1;
-        }
         self.coverage.add_counts_from(&run.coverage);
         self.landings += run.landings;
     }
@@ -66,7 +60,6 @@ impl CampaignStats {
         self.cpu_ms += shard.cpu_ms;
         self.world_ms += shard.world_ms;
         add_counts(&mut self.situations, &shard.situations);
-        add_counts(&mut self.dead_ends, &shard.dead_ends);
         self.coverage.add_counts_from(&shard.coverage);
         self.landings += shard.landings;
     }

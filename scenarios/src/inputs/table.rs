@@ -61,8 +61,6 @@ pub(crate) struct TestValuesForSpecField {
     pub(crate) opaque: bool,
     /// Whether setting this field to any of its valid values gives the pods a toleration for tainted nodes.
     pub(crate) tolerates: bool,
-    /// Whether the nodes may be unable to satisfy the field, so that the user removes it before the final checks.
-    pub(crate) may_block_progress: bool,
     /// Whether this setting selects a backup store that the simulator does not provide.
     pub(crate) unreachable: bool,
 }

@@ -12,7 +12,7 @@ fields:
   image: {valid: ["quay.io/coreos/etcd", "registry.example.org:5000/mirror/etcd"]}
   defragmentation: {valid: [Automatic, Disabled], invalid: [Weekly], latent: true}
   resources.limits: {valid: [{memory: 512Mi}, {memory: 1Gi, cpu: "2"}], invalid: [{memory: plenty}], odds: 0.2}
-  resources.requests: {valid: [{memory: 128Mi}, {cpu: 100m, memory: 256Mi}]}
+  resources.requests: {valid: [{memory: 128Mi}, {cpu: 100m, memory: 256Mi}, {memory: 9Gi}]}
 
   storage.size: {valid: [1Gi, 2Gi, 8Gi], invalid: ["0"], odds: 0.15, required: true}
   storage.retentionPolicy: {valid: [Retain, Delete, Delete], invalid: [Archive], odds: 0.2, required: true, latent: true}
@@ -99,7 +99,6 @@ fields:
       - {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}
     odds: 0.15
     opaque: true
-    may_block_progress: true
   podTemplate.affinity.podAffinity:
     valid:
       - {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 10, podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: shop}}}}]}
@@ -250,6 +249,8 @@ fields:
 # Values that are valid individually but invalid together.
 conflicts:
   - {options.autoCompactionMode: revision, options.autoCompactionRetention: 1m}
+  - {resources.requests: {memory: 9Gi}, resources.limits: {memory: 512Mi}}
+  - {resources.requests: {memory: 9Gi}, resources.limits: {memory: 1Gi, cpu: "2"}}
 
 # CRD fields that are never generated, each with the reason.
 exemptions:
@@ -272,7 +273,6 @@ annotations:
       - 1f/${backup}
     needs: [backup.store]
     odds: 0.4
-    may_block_progress: true
   # Valid values for the next two come from the commands that condition messages suggest.
   etcd.etcd.io/recover-quorum: {valid: ["${clusterID}/1", 1f/1, "yes"], odds: 0.08}
   etcd.etcd.io/remove-members: {valid: [1f2e3d4c/1f], odds: 0.03}
@@ -295,9 +295,16 @@ actions:
   - {lines: [delete the StatefulSet by hand, set the StatefulSet to 1 replicas by hand, set the StatefulSet to 7 replicas by hand], odds: 0.08}
   - {lines: [delete the Services by hand, delete the PodDisruptionBudget by hand], odds: 0.08}
   - {lines: [set a pod quota equal to the cluster size, remove the pod quota], odds: 0.08}
-  - {lines: [fill the database with 60 MiB, delete the filler data], odds: 0.05, irreversible: true}
+  - {lines: [fill the database with 60 MiB, fill the database with 256 MiB, delete the filler data], odds: 0.1, irreversible: true}
   - {lines: [delete the external members], needs: [bootstrap.join], odds: 0.7}
   - {lines: [delete all PVCs], odds: 0.05, irreversible: true}
+  # A new node pool, in an old or a new zone.
+  - lines:
+      - 'apply {apiVersion: v1, kind: Node, metadata: {name: "pool-${unique}", labels: {topology.kubernetes.io/zone: zone-a}}}'
+      - 'apply {apiVersion: v1, kind: Node, metadata: {name: "pool-${unique}", labels: {topology.kubernetes.io/zone: zone-c}}}'
+      - 'apply {apiVersion: v1, kind: Node, metadata: {name: "pool-${unique}", labels: {topology.kubernetes.io/zone: zone-d}}}'
+    odds: 0.1
+    irreversible: true
   # Unrelated pods, whose requests change the scheduler's choice among equal nodes.
   - lines: ['apply {apiVersion: apps/v1, kind: Deployment, metadata: {name: "web-${unique}"}, spec: {selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: "mesh-proxy:v1", resources: {requests: {cpu: 200m}}}]}}}}']
     odds: 0.15

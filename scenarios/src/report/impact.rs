@@ -23,8 +23,6 @@ pub struct ClientImpact {
     pub is_serving_at_end: bool,
     /// Whether a member still had etcd data when the run ended.
     pub has_member_with_data: bool,
-    /// The state in which the run gave up on a recovery, if it did.
-    pub dead_end: Option<String>,
     /// The commands that the user ran to recover the cluster.
     pub manual_steps: Vec<String>,
 }

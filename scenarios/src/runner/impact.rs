@@ -44,7 +44,6 @@ impl OutageMeter {
             is_all_data_lost,
             is_serving_at_end: oracles.has_recent_acknowledged_write(end),
             has_member_with_data: has_member_with_data(),
-            dead_end: oracles.dead_end.map(|it| it.to_string()),
             manual_steps: oracles.manual_steps.clone(),
         })
     }

@@ -350,7 +350,6 @@ impl<'a> ScenarioRun<'a> {
             said,
             remarks,
             situations: self.fault_ledger.situations,
-            dead_end: self.oracles.dead_end.map(|it| it.to_string()),
             object_counts: self.user.object_create_delete_counts(),
             untested,
             has_skipped_check: self.oracles.has_skipped_check,

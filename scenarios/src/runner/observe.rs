@@ -30,7 +30,9 @@ impl ScenarioRun<'_> {
         self.emit_snapshot(ClusterSnapshot::from_observation(&observed, made.as_ref()));
         self.clients.stats.outages.has_deleted_pod |=
             self.has_converged && observed.pods.iter().any(|it| it.deleting);
-        let mut violations = self.checks.monitor.check_observation(&observed);
+        for violation in self.checks.monitor.check_observation(&observed) {
+            self.add_violation_to_timeline(&violation);
+        }
         let mut found = self.check_facts(&observed);
         found.extend(self.user.member_connections.watch_violation());
         found.extend(self.check_own_invariants(&observed).await?);
@@ -39,13 +41,7 @@ impl ScenarioRun<'_> {
         } else if !self.is_soak {
             self.applied_spec.record_any_rejection(&observed);
         }
-        violations
-            .extend(found.into_iter().filter(|it| self.checks.monitor.record_violation_if_new(it)));
-        for violation in violations {
-            self.events.mark(DiagramMarkerKind::Violation, violation.to_string(), None);
-            let what = format!("VIOLATION {violation}");
-            self.events.add_at(observed.at, TimelineEntrySource::Violation, what);
-        }
+        self.report_violations(found);
         self.findings.ready.judge(&observed);
         let ready = observed.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
         self.has_converged =
@@ -61,8 +57,23 @@ impl ScenarioRun<'_> {
             {
                 Err(RunFailure::new(Verdict::Safety, first.to_string()).caused_by(first))
             }
-            _ => self.run_recommended_command().await,
+            _ => self.take_due_quick_step().await,
         }
+    }
+
+    /// Records the violations of a check other than the invariants, unless they are known.
+    pub(super) fn report_violations(&mut self, found: Vec<Violation>) {
+        for violation in found {
+            if self.checks.monitor.record_violation_if_new(&violation) {
+                self.add_violation_to_timeline(&violation);
+            }
+        }
+    }
+
+    fn add_violation_to_timeline(&mut self, violation: &Violation) {
+        self.events.mark(DiagramMarkerKind::Violation, violation.to_string(), None);
+        let what = format!("VIOLATION {violation}");
+        self.events.add_at(violation.at, TimelineEntrySource::Violation, what);
     }
 
     fn check_facts(&mut self, observed: &Observation) -> Vec<Violation> {

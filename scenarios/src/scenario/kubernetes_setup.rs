@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use simulator::kubernetes::{
     api::AdmissionAddOns,
     control_plane::{ClusterTopology, VolumeTopology},
@@ -82,4 +82,25 @@ impl fmt::Display for KubernetesSetup {
         self.preparations.iter().try_for_each(|action| writeln!(f, "{action}"))?;
         self.own.iter().try_for_each(|own| writeln!(f, "a {own} exists"))
     }
+}
+
+pub(crate) fn node_in_zone(name: &str, zone: Option<&str>) -> Value {
+    let mut node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}});
+    if let Some(zone) = zone {
+        node["metadata"]["labels"] = json!({ZONE_LABEL: zone});
+    }
+    node
+}
+
+/// Returns a hand-made PersistentVolume on a disk of `node`.
+pub(crate) fn local_volume(node: &str, disk: u32, class: &str) -> Value {
+    let on_node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
+    json!({
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": format!("{node}-disk-{disk}")},
+        "spec": {
+            "capacity": {"storage": "8Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": class,
+            "local": {"path": format!("/mnt/disk-{disk}")},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_node]}]}},
+        },
+    })
 }

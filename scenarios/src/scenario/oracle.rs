@@ -7,10 +7,9 @@ use crate::inputs::YamlFlowMapping;
 /// A check that must pass whatever actions and faults came before. Used at the end of randomly generated scenarios.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Oracle {
-    /// The cluster recovers: all members agree and a new client can write. The check is skipped if recovery is
-    /// impossible, because all copies of the data are lost or the operator rejected the restore.
+    /// The cluster recovers, with the steps that its status advises: all members agree and a new client can write.
     Recovers,
-    /// The cluster is Ready with its current spec, or a status condition says that the spec was rejected.
+    /// The cluster is Ready with its current spec, after the steps that its status advises.
     Converges,
     /// A new EtcdBackup completes, if the spec names a store that exists.
     BackupSucceeds,

@@ -29,7 +29,7 @@ const PLACEHOLDERS: [(&str, &str); 11] = [
     (
         "MEMBER",
         "`the leader`, `a follower`, `a learner`, `member N` (from 0), `any member` (the seed \
-         chooses), or `the worst-placed member` (it shares its node, or for a zone fault its zone, \
+         chooses), `an expendable member` (a healthy majority runs on other nodes), or `the worst-placed member` (it shares its node, or for a zone fault its zone, \
          with the most members). A group hits each of its members: `N followers`, `a majority` \
          (with the leader), `a zone` (the leader's) or `all members`. After a role or `a \
          majority`, `or any member` names a fallback for when no member has that role",

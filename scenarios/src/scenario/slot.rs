@@ -80,6 +80,7 @@ pub(super) fn count_placeholder_words(slot: &str, words: &[Word]) -> usize {
     };
     match slot {
         "member" | "peer" if starts_with(words, &WORST_PLACED_MEMBER) => WORST_PLACED_MEMBER.len(),
+        "member" | "peer" if starts_with(words, &EXPENDABLE_MEMBER) => EXPENDABLE_MEMBER.len(),
         "percent" if words.get(1).is_some_and(|it| ["%", "percent"].contains(&&*it.text)) => 2,
         "member" | "peer" if has_fallback_to_any_member(words) => 2 + ANY_MEMBER_SUFFIX.len(),
         "member" | "peer"
@@ -189,6 +190,7 @@ fn parse_one_word_fault_target(word: &Word) -> Option<FaultTarget> {
 const ANY_MEMBER_SUFFIX: [&str; 3] = ["or", "any", "member"];
 
 const WORST_PLACED_MEMBER: [&str; 3] = ["the", "worst-placed", "member"];
+const EXPENDABLE_MEMBER: [&str; 3] = ["an", "expendable", "member"];
 
 fn starts_with(words: &[Word], texts: &[&str]) -> bool {
     let first = words.iter().take(texts.len());
@@ -219,6 +221,7 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
     let target = match texts[..] {
         ["the", "leader"] => FaultTarget::Leader,
         ["the", "worst-placed", "member"] => FaultTarget::WorstPlaced,
+        ["an", "expendable", "member"] => FaultTarget::Expendable,
         ["a", "follower"] => FaultTarget::Follower,
         ["a", "learner"] => FaultTarget::Learner,
         ["a", "majority"] => FaultTarget::Majority,

@@ -54,7 +54,7 @@ pub(super) fn configure_kubernetes(kubernetes: &World, setup: &KubernetesSetup) 
         }
     });
     if environment.denies_metrics {
-        kubernetes.deny_operator_requests_to_port(METRICS_PORT);
+        kubernetes.deny_operator_requests_to_port(Some(METRICS_PORT));
     }
 }
 

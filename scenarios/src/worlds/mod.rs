@@ -74,6 +74,7 @@ pub enum PreparedWorld {
 /// If the environment needs a sandbox, `prepare_world` reruns the whole command in a sandboxed child process. The child
 /// runs the scenarios, and the parent gets only the child's exit code.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a process has one value of this type")]
 pub enum WorldSetupOutcome {
     /// The environment is ready. The scenarios should run in this process, not in a sandboxed child process.
     Here(PreparedWorld),

@@ -51,7 +51,7 @@ impl Checkout {
             .iter()
             .any(|it| said.contains(it))
         {
-            crate::skipped::report_skipped(format!("{said}"));
+            crate::skipped::report_skipped(said);
             return false;
         }
         assert_eq!(ran.status.code(), Some(code), "{said}");

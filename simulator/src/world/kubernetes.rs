@@ -174,9 +174,9 @@ impl World {
     }
 
     /// Makes a service mesh answer the operator's HTTP requests to `port` of any pod with 403. The kubelets' probes
-    /// still pass.
-    pub fn deny_operator_requests_to_port(&self, port: u16) {
-        *self.inner.port_denied_by_mesh.lock() = Some(port);
+    /// still pass. `None` ends that.
+    pub fn deny_operator_requests_to_port(&self, port: Option<u16>) {
+        *self.inner.port_denied_by_mesh.lock() = port;
     }
 
     /// See [`ControlPlane::add_node`].

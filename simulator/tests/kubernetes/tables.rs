@@ -21,7 +21,7 @@ const RBAC_DEFAULTS: &str = "kubernetes.io/bootstrapping=rbac-defaults";
 /// Compares a file below `simulator/kubernetes/src` with the text that `generate` makes from a real server.
 pub(crate) fn check_or_record(file: &str, generate: impl FnOnce(&Server) -> String) {
     let Some(server) = Server::asked_for(false) else {
-        crate::skipped::report_skipped(format!("{}", crate::HOW));
+        crate::skipped::report_skipped(crate::HOW);
         return;
     };
     let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("kubernetes/src").join(file);

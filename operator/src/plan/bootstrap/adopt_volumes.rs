@@ -7,9 +7,14 @@
 //! a newer copy would diverge unnoticed. So exactly a quorum starts: an election then needs every vote, and the newest
 //! log wins. The other members are held back, and replaced like members that have lost their data.
 
+use serde_json::json;
+
 use crate::{
-    api::version::{EtcdVersion, RunningVersionRange},
-    cluster::identity::ClusterIdentity,
+    api::{
+        Need, NextStep, StepAction, StepLoss,
+        version::{EtcdVersion, RunningVersionRange},
+    },
+    cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     observe::{ClaimView, Observed, claims_of_last_members, parse_member_id},
     plan::{Plan, RestoreStep, Waiting, quorum_size},
     resources::{member_annotation::PvcMemberAnnotation, member_config},
@@ -24,8 +29,8 @@ pub(in crate::plan) fn plan_volume_adoption(
     let (ordinal, next) = observed.unadopted_claims.first_key_value()?;
     let name = desired.identity.name.clone();
     let wait = |why| Plan::wait(Waiting::VolumesNotTaken { name, why });
-    if let Some(why) = why_volumes_cannot_be_adopted(desired, observed) {
-        return Some(wait(why));
+    if let Some((why, options)) = why_volumes_cannot_be_adopted(desired, observed) {
+        return Some(Plan { options, ..wait(why) });
     }
     // Pods go first, because they would start as soon as the ConfigMap exists.
     let step = match observed.unadopted_pods.first_key_value() {
@@ -82,7 +87,10 @@ fn may_be_copy_from_other_namespace(
         }
 }
 
-fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<String> {
+/// What blocks an adoption, and the user's options.
+type Obstacle = (String, Vec<NextStep>);
+
+fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<Obstacle> {
     let identity = &desired.identity;
     let doomed = observed.unadopted_claims.iter().find(|(_, it)| it.terminating || it.owned);
     if let Some((ordinal, view)) = doomed {
@@ -91,49 +99,75 @@ fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Opti
             true => "is being deleted",
             false => "is still owned by that cluster, so Kubernetes will delete it",
         };
-        return Some(format!(
+        let why = format!(
             "PVC {claim} {state}. The operator cannot adopt such a PVC, and waits until it is gone"
-        ));
+        );
+        return Some((why, Vec::new()));
     }
+    let mut claims = observed.unadopted_claims.iter();
+    claims
+        .find_map(|(ordinal, claim)| why_pvc_cannot_be_adopted(desired, observed, *ordinal, claim))
+        .or_else(|| why_version_is_incompatible(desired, observed))
+}
+
+fn why_pvc_cannot_be_adopted(
+    desired: &Desired,
+    observed: &Observed,
+    ordinal: u32,
+    claim: &ClaimView,
+) -> Option<Obstacle> {
+    let (identity, name) = (&desired.identity, desired.identity.pvc_name(ordinal));
     let annotated = observed.unadopted_claims.values().filter(|it| it.data_of.is_some()).count();
-    for (ordinal, claim) in &observed.unadopted_claims {
-        let name = identity.pvc_name(*ordinal);
-        match &claim.data_of {
-            // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
-            None if annotated * 2 >= observed.unadopted_claims.len() => {
-                return Some(format!(
-                    "PVC {name} has no member ID annotation, probably because its member had just \
-                     joined. If all other PVCs of that cluster still exist, delete this PVC. The \
-                     operator will then replace the member or offer a quorum recovery. If any PVC \
-                     is missing, delete nothing: restore the PVC with the highest revision into an \
-                     EtcdCluster with another name"
-                ));
-            }
-            None => {
-                return Some(format!(
-                    "PVC {name} has no member ID annotation, so the adoption is impossible. \
-                     {RESTORE_FROM_PVC_ADVICE}"
-                ));
-            }
-            Some(data) if may_be_copy_from_other_namespace(identity, claim, data) => {
-                let origin = claim.origin_namespace.as_ref();
-                let origin = origin
-                    .map_or("an unknown namespace".to_owned(), |it| format!("namespace {it}"));
-                return Some(format!(
-                    "PVC {name} is a copy of a PVC in {origin}, and its member would connect to \
-                     the members there. The adoption is therefore impossible. \
-                     {RESTORE_FROM_PVC_ADVICE}"
-                ));
-            }
-            Some(data) if data.over_tls && desired.tls.is_none() => {
-                let why = "That cluster's members used peer TLS, but this EtcdCluster has no \
-                    spec.tls. Set spec.tls as in the deleted cluster's manifest";
-                return Some(why.to_owned());
-            }
-            Some(_) => {}
+    let impossible = |why| (why, options_without_adoption(observed));
+    Some(match &claim.data_of {
+        // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
+        None if annotated * 2 >= observed.unadopted_claims.len() => {
+            let why = format!(
+                "PVC {name} has no member ID annotation, probably because its member had just \
+                 joined. If all other PVCs of that cluster still exist, delete this PVC. The \
+                 operator will then replace the member or offer a quorum recovery. If any PVC \
+                 is missing, delete nothing: restore the PVC with the highest revision into an \
+                 EtcdCluster with another name"
+            );
+            let goal = "adopt the other PVCs, if none is missing";
+            let step = NextStep::new(goal, StepLoss::OneCopy, [StepAction::delete("pvc", name)]);
+            (why, vec![step])
         }
-    }
-    why_version_is_incompatible(desired, observed)
+        None => impossible(format!(
+            "PVC {name} has no member ID annotation, so the adoption is impossible. \
+             {RESTORE_FROM_PVC_ADVICE}"
+        )),
+        Some(data) if may_be_copy_from_other_namespace(identity, claim, data) => {
+            let origin = claim.origin_namespace.as_ref();
+            let origin =
+                origin.map_or("an unknown namespace".to_owned(), |it| format!("namespace {it}"));
+            impossible(format!(
+                "PVC {name} is a copy of a PVC in {origin}, and its member would connect to the \
+                 members there. The adoption is therefore impossible. {RESTORE_FROM_PVC_ADVICE}"
+            ))
+        }
+        Some(data) if data.over_tls && desired.tls.is_none() => {
+            let why = "That cluster's members used peer TLS, but this EtcdCluster has no \
+                spec.tls. Set spec.tls as in the deleted cluster's manifest";
+            let patch = StepAction::patch_spec(&json!({"tls": {"mode": "Required"}}));
+            (why.to_owned(), vec![NextStep::harmless("enable TLS", patch)])
+        }
+        Some(_) => return None,
+    })
+}
+
+fn options_without_adoption(observed: &Observed) -> Vec<NextStep> {
+    let copy =
+        NextStep::new("use the old data", StepLoss::RecentWrites, [Need::RestoredCopy.action()]);
+    let uid = observed.approved_predecessor.iter();
+    let start_empty = uid.map(|uid| {
+        let actions = [
+            StepAction::remove_annotation(USE_VOLUMES_ANNOTATION),
+            StepAction::annotate(START_EMPTY_ANNOTATION, uid),
+        ];
+        NextStep::new("start without the data", StepLoss::AllData, actions)
+    });
+    [copy].into_iter().chain(start_empty).collect()
 }
 
 const RESTORE_FROM_PVC_ADVICE: &str = "To use the old data, create an EtcdCluster with another \
@@ -144,7 +178,7 @@ const RESTORE_FROM_PVC_ADVICE: &str = "To use the old data, create an EtcdCluste
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.
-fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option<String> {
+fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option<Obstacle> {
     let data = observed.unadopted_claims.values().filter_map(|it| it.data_of.as_ref());
     let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
     let latest = versions.iter().copied().max()?;
@@ -153,6 +187,10 @@ fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option
     let is_refused =
         running.is_minor_downgrade(target) || running.check_version_change_to(target).is_err();
     is_refused.then(|| {
-        format!("That cluster's members ran etcd {latest}. Set spec.version to that version first")
+        let why = format!(
+            "That cluster's members ran etcd {latest}. Set spec.version to that version first"
+        );
+        let patch = StepAction::patch_spec(&json!({"version": latest.to_string()}));
+        (why, vec![NextStep::harmless(format!("start with etcd {latest}"), patch)])
     })
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
+    api::{NextStep, StepAction, StepLoss},
     etcd::MemberStatusResponse,
     observe::CorruptionVerdict,
     plan::{
@@ -37,6 +38,17 @@ pub(in crate::plan) fn block_scaling_while_data_differs(
         .ok_or_else(|| if has_alarm { Waiting::CorruptAlarm } else { describe_difference(cluster) })
 }
 
+/// Returns the step that replaces the one voter whose data differs from a majority's.
+pub(in crate::plan) fn step_to_replace_outvoted_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<NextStep> {
+    let (identity, ordinal) = (&cluster.desired.identity, outvoted_ordinal(cluster)?);
+    let member = identity.member_name(ordinal);
+    let deletions =
+        [StepAction::delete("pvc", identity.pvc_name(ordinal)), StepAction::delete("pod", &member)];
+    Some(NextStep::new(format!("replace {member}"), StepLoss::OneCopy, deletions))
+}
+
 fn outvoted_ordinal(cluster: &ClusterWithKnownMembers<'_>) -> Option<u32> {
     let groups = &cluster.observed.diverged_voters;
     let is_alone = |id| groups.iter().any(|it| it.len() == 1 && it.contains(&id));
@@ -51,10 +63,9 @@ fn describe_difference(cluster: &ClusterWithKnownMembers<'_>) -> Waiting {
         names.sort();
         format!("[{}]", names.join(", "))
     };
-    let commands = outvoted_ordinal(cluster).map(|ordinal| {
-        let (claim, pod) = (identity.pvc_name(ordinal), identity.member_name(ordinal));
-        let namespace = &identity.namespace;
-        format!("`kubectl delete pvc {claim} -n {namespace} --wait=false` and `kubectl delete pod {pod} -n {namespace}`")
+    let commands = step_to_replace_outvoted_member(cluster).map(|step| {
+        let commands = step.actions.iter().map(|it| it.render(&identity.name, &identity.namespace));
+        commands.collect::<Vec<_>>().join(" and ")
     });
     let mut groups: Vec<String> = groups.iter().map(names).collect();
     groups.sort();

@@ -11,6 +11,7 @@ use super::{
     steps,
 };
 use crate::{
+    api::NextStep,
     etcd::Member,
     observe::{Observed, PodView},
     plan::{
@@ -184,7 +185,8 @@ pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) ->
             members_with_deleted_pvc(desired, observed).find(|it| !is_new_learner(&it.name))?;
         Some(Waiting::VolumeGoing { member: member.name.clone() })
     };
-    advice_if_restart_would_lose_data(desired, observed).or_else(replaceable)
+    let needs_restart = advice_if_restart_would_lose_data(desired, observed);
+    needs_restart.map(|(waiting, _)| waiting).or_else(replaceable)
 }
 
 /// After this many container restarts, the operator assumes that only recreating the pod can repair the member.
@@ -195,7 +197,7 @@ const RESTARTS_BEFORE_POD_RECREATION: u32 = 3;
 pub(in crate::plan) fn advice_if_restart_would_lose_data(
     desired: &Desired,
     observed: &Observed,
-) -> Option<Waiting> {
+) -> Option<(Waiting, Vec<NextStep>)> {
     observed.membership.members()?;
     let (ordinal, why) = observed.pods.iter().rev().find_map(|(&ordinal, pod)| {
         let why = why_pod_needs_restart(desired, observed, ordinal, pod)?;
@@ -204,8 +206,8 @@ pub(in crate::plan) fn advice_if_restart_would_lose_data(
     })?;
     let advice = advice::advice_for_saving_member_data(desired, observed, ordinal);
     let member = desired.identity.member_name(ordinal);
-    let why = format!("{why}. The member needs a new pod, but {advice}");
-    Some(Waiting::VoterUnhealthy { member, why })
+    let why = format!("{why}. The member needs a new pod, but {}", advice.message);
+    Some((Waiting::VoterUnhealthy { member, why }, advice.options))
 }
 
 fn why_pod_needs_restart(

@@ -201,5 +201,5 @@ pub(in crate::plan) fn advice_on_possible_network_partition(
          the network. Only if you are certain that {those} will never start again, run this \
          command as is to approve the removal of {those}: {command}"
     );
-    Some(RecoveryAdvice { message, approvals: vec![approval] })
+    Some(RecoveryAdvice { message, approvals: vec![approval], options: Vec::new() })
 }

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 
 use super::template;
 use crate::{
-    api::MaintenanceWindowState, cluster::identity::MAINTENANCE_ANNOTATION,
+    api::MaintenanceWindowState, api::StepAction, cluster::identity::MAINTENANCE_ANNOTATION,
     etcd::MemberStatusResponse, observe::Observed, plan::Waiting,
     resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION, validate::Desired,
 };
@@ -55,9 +55,8 @@ pub(in crate::plan) fn why_waiting_for_maintenance_window(
     };
     let unread = desired.approved_at.clone().filter(|it| parse_approval_time(it).is_none());
     let (name, namespace) = (&desired.identity.name, &desired.identity.namespace);
-    let command = format!(
-        "`kubectl annotate etcdcluster {name} -n {namespace} --overwrite {MAINTENANCE_ANNOTATION}=$(date -u +%FT%TZ)`"
-    );
+    let approval = StepAction::Annotate { key: MAINTENANCE_ANNOTATION.to_owned(), value: None };
+    let command = approval.render(name, namespace);
     // Differences that come from a new operator release are not a spec edit.
     let mut pods = observed.pods.values();
     let is_edited = pods.any(|pod| {

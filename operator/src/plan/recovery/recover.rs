@@ -91,17 +91,20 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
     // If an external member blocks the recovery, the status asks the user to stop that member.
     let has_advice = needs_recovery || elsewhere.is_some();
-    let RecoveryAdvice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
+    let advice = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => advice_for_deleted_pvc(desired, observed, survivor.ordinal, now),
         None => elsewhere.unwrap_or_else(|| {
             quorum_loss_advice(desired, observed, &loss, expected.filter(|_| may_act), now)
         }),
     };
+    let RecoveryAdvice { message: advice, approvals, options } =
+        if has_advice || loss.is_permanent() { advice } else { RecoveryAdvice::default() };
     let voters = voter_config_files_from_status(desired, observed);
     let is_voter = |it| voters.contains_key(&member_config::file_name(&desired.identity, it));
     Plan {
         action: restart_pod_on_node_of_voter(observed, is_voter),
-        approvals: if has_advice || loss.is_permanent() { approvals } else { Vec::new() },
+        approvals,
+        options,
         waiting: Some(if loss.is_permanent() {
             Waiting::QuorumLost { loss, advice }
         } else {

@@ -40,7 +40,7 @@ pub(super) const QUORUM_HEALTHY_MESSAGE: &str = "a majority of voters is respond
 const MAX_MESSAGE_CHARS: usize = 4096;
 
 /// A member that takes longer than this to start, including the image pull, is reported as a problem.
-const MEMBER_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+pub(super) const MEMBER_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) fn compute_conditions(
     desired: &Desired,

@@ -8,9 +8,11 @@
 //! | [`placement`] | the operator's changes keep the number of nodes and zones that the cluster can lose |
 //! | [`window`] | a waiting edit reaches a pod only to repair it |
 //! | [`refusal`] | a refused request or edit removes no member later |
+//! | [`cycles`] | no member is added and removed again and again |
 
 mod backups;
 mod conditions;
+mod cycles;
 mod placement;
 mod refusal;
 #[cfg(test)]
@@ -33,9 +35,17 @@ const BACKED_UP_RULE: &str = "a cluster is called backed up only if the store ha
 const PLACEMENT_RULE: &str = "the operator does not weaken the placement of the members";
 const WINDOW_RULE: &str = "a waiting edit reaches a pod only to repair it";
 const REFUSAL_RULE: &str = "a refused change removes no member later";
+const CYCLE_RULE: &str = "no member is added and removed three times without a fault";
 
-pub(crate) const FACT_RULES: [&str; 6] =
-    [READY_RULE, AVAILABLE_RULE, BACKED_UP_RULE, PLACEMENT_RULE, WINDOW_RULE, REFUSAL_RULE];
+pub(crate) const FACT_RULES: [&str; 7] = [
+    READY_RULE,
+    AVAILABLE_RULE,
+    BACKED_UP_RULE,
+    PLACEMENT_RULE,
+    WINDOW_RULE,
+    REFUSAL_RULE,
+    CYCLE_RULE,
+];
 
 /// The rules whose deadline a correct operator can miss on an overloaded host.
 pub(crate) const FACT_RULES_WITH_DEADLINE: [&str; 3] = [READY_RULE, AVAILABLE_RULE, BACKED_UP_RULE];
@@ -89,6 +99,7 @@ pub(crate) struct FactChecks {
     placement: placement::PlacementCheck,
     window: window::WindowCheck,
     refusal: refusal::RefusalCheck,
+    cycles: cycles::CycleCheck,
 }
 
 impl FactChecks {
@@ -116,6 +127,7 @@ impl FactChecks {
             (PLACEMENT_RULE, self.placement.check(facts)),
             (WINDOW_RULE, self.window.check(facts)),
             (REFUSAL_RULE, self.refusal.check(facts)),
+            (CYCLE_RULE, self.cycles.check(facts)),
         ];
         let violation = |(invariant, evidence): (_, Option<String>)| {
             Some(Violation { invariant, at: observed.at, evidence: evidence? })

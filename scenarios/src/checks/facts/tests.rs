@@ -209,3 +209,23 @@ fn a_removal_after_a_refusal_needs_a_new_edit() {
         assert_eq!(example.broken_rule_within(1), broken);
     }
 }
+
+#[test]
+fn a_cordoned_node_does_not_excuse_a_placement_that_other_nodes_allow() {
+    let mut example = Example::new();
+    Arc::make_mut(&mut example.objects.nodes[3])["spec"] = json!({"unschedulable": true});
+    example.observed.pods[1].node = "node-0".into();
+    assert_eq!(example.broken_rule_within(1), Some(PLACEMENT_RULE));
+}
+
+#[test]
+fn the_third_removal_of_a_new_member_is_a_violation() {
+    let mut example = Example::new();
+    let broken = [4, 5, 6].map(|id| {
+        example.resource().member_names.insert(id, "demo-3".to_owned());
+        assert_eq!(example.broken_rule_within(1), None);
+        example.resource().member_names.remove(&id);
+        example.broken_rule_within(1)
+    });
+    assert_eq!(broken, [None, None, Some(CYCLE_RULE)]);
+}

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use operator::{api::PAUSED_ANNOTATION, cluster::identity::RESTORE_ANNOTATION};
+use operator::api::PAUSED_ANNOTATION;
 use serde_json::Value;
 use simulator::kubernetes::object::Meta;
 
@@ -32,8 +32,11 @@ const REPAIRS: [(&[&str], &[&str]); 3] = [
     (&["OOMKilled"], &["resources", "env"]),
 ];
 
+/// What can repair a full database. It is in the configuration files, so no field of the pod template changes.
+const QUOTA_SETTING: &str = "quota-backend-bytes";
+
 /// The reasons of conditions whose repair needs all of the latest spec.
-const REASONS_TO_APPLY_ALL_EDITS: [&str; 3] = ["NoSpace", "LoginRequired", "KubernetesRefuses"];
+const REASONS_TO_APPLY_ALL_EDITS: [&str; 2] = ["LoginRequired", "KubernetesRefuses"];
 
 /// A pod that is still being created after this time may refer to a missing object in any of its settings.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(9 * 60);
@@ -107,6 +110,9 @@ impl WindowCheck {
                 REPAIRS.iter().filter(|(signs, _)| signs.iter().any(|it| status.contains(it)));
             applied.repairs.extend(repairs.flat_map(|(_, fields)| *fields));
         }
+        if facts.resource.conditions.iter().any(|it| it.reason == "NoSpace") {
+            applied.repairs.insert(QUOTA_SETTING);
+        }
         let found = applied.find_edit_in_pod(facts);
         let is_stuck =
             applied.creating.has_held_for(is_creating, CREATION_TIMEOUT, facts.observed.at);
@@ -153,13 +159,11 @@ fn uids_of_mountable_objects(facts: Facts) -> BTreeSet<String> {
 
 /// Whether any setting may be the cause of the cluster's state, or all members start anew anyway.
 fn may_need_all_edits(facts: Facts) -> bool {
-    let Facts { observed, resource, objects, .. } = facts;
+    let Facts { observed, resource, .. } = facts;
     let works_nowhere = observed.pods.iter().all(|it| !it.ready)
         && (observed.pods.is_empty() || observed.pods.iter().any(|it| !it.node.is_empty()));
     works_nowhere
         || resource.wanted == 0
-        || resource.annotations.contains_key(RESTORE_ANNOTATION)
-        || !objects.quotas.is_empty()
         || resource.conditions.iter().any(|it| REASONS_TO_APPLY_ALL_EDITS.contains(&&*it.reason))
 }
 

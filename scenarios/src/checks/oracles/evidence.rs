@@ -6,6 +6,7 @@ use chaos::{
 };
 
 use super::state::UnscriptedOracleState;
+use crate::client::KubernetesObjects;
 
 type ReadPod<'a, T> = Box<dyn Fn(&ObservedPod) -> T + 'a>;
 
@@ -13,10 +14,13 @@ pub(crate) struct ClusterEvidence<'a> {
     pub(crate) oracles: &'a UnscriptedOracleState,
     pub(crate) observed: &'a Observation,
     pub(crate) resource: &'a ObservedCluster,
+    /// `None` unless Kubernetes is simulated.
+    pub(crate) objects: Option<KubernetesObjects>,
     /// Whether a service mesh denies the operator the members' metrics.
     pub(crate) has_mesh: bool,
     pub(crate) has_etcd_user: bool,
     pub(crate) member_ids_with_data: ReadPod<'a, Vec<u64>>,
+    pub(crate) member_ids_with_intact_volume: ReadPod<'a, Vec<u64>>,
     pub(crate) has_bit_flip: ReadPod<'a, bool>,
 }
 

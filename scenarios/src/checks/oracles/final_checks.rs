@@ -3,10 +3,8 @@
 use chaos::{json_path, observation::ObservedCluster};
 use serde_json::Value;
 
-use self::ExpectationProgress::{Done, Unmeetable, Waiting};
+use self::ExpectationProgress::{Done, Waiting};
 use super::{
-    dead_end_kind::DeadEnd,
-    dead_ends::{dead_end_if_spec_is_rejected, dead_end_if_store_blocks_version_change},
     evidence::ClusterEvidence,
     state::{degraded_reason, progressing_reason},
 };
@@ -16,18 +14,15 @@ pub(crate) enum ExpectationProgress {
     Done,
     /// The expectation is not met yet. The text says what is still missing.
     Waiting(String),
-    Unmeetable(DeadEnd),
 }
 
 impl ClusterEvidence<'_> {
     /// The first half of `Oracle::Recovers`. Returns `None` if the members have recovered.
     pub(crate) fn find_unrecovered_members(&self) -> Option<ExpectationProgress> {
-        if let Some(dead_end) = self.dead_end_if_corruption_is_inconclusive() {
-            return Some(Unmeetable(dead_end));
-        }
         let is_unhealthy =
             self.observed.check_voters_healthy_and_agreeing(self.resource.wanted).is_err();
-        (is_unhealthy && !self.may_keep_members()).then(|| self.diagnose_unmet_expectation())
+        let is_corrupt = degraded_reason(self.resource) == Some("DataCorrupt");
+        (is_unhealthy || is_corrupt).then(|| waiting_on_stuck_operator(self.resource))
     }
 
     /// The second half of `Oracle::Recovers`. `is_served` says whether clients can write and read.
@@ -35,30 +30,19 @@ impl ClusterEvidence<'_> {
         let failing = "client requests fail, although all members report the same member list";
         match (is_served, self.resource.condition_status("Available")) {
             (true, Some(true)) => Done,
-            (true, _) => self
-                .dead_end_if_join_waits()
-                .map_or_else(|| waiting_on_stuck_operator(self.resource), Unmeetable),
-            (false, _) => self
-                .dead_end_if_all_pvcs_terminate()
-                .map_or_else(|| Waiting(failing.to_owned()), Unmeetable),
+            (true, _) => waiting_on_stuck_operator(self.resource),
+            (false, _) => Waiting(failing.to_owned()),
         }
     }
 
     pub(crate) fn check_converged(&self) -> ExpectationProgress {
-        let Self { oracles, observed, resource, .. } = *self;
-        if let Some(dead_end) = dead_end_if_spec_is_rejected(&oracles.object) {
-            return Unmeetable(dead_end);
-        }
+        let Self { observed, resource, .. } = *self;
         let is_ready = resource.condition_status("Ready") == Some(true)
             && resource.condition_status("Progressing") == Some(false);
-        let blocked = dead_end_if_store_blocks_version_change(&oracles.object);
-        match (observed.check_converged(resource.wanted), blocked) {
-            (Ok(()), _) if is_ready => Done,
-            (_, Some(dead_end)) => Unmeetable(dead_end),
-            (Err(missing), None) if is_ready => {
-                Waiting(format!("the cluster is Ready, but {missing}"))
-            }
-            (_, None) => self.diagnose_unmet_expectation(),
+        match observed.check_converged(resource.wanted) {
+            Ok(()) if is_ready => Done,
+            Err(missing) if is_ready => Waiting(format!("the cluster is Ready, but {missing}")),
+            _ => waiting_on_stuck_operator(resource),
         }
     }
 
@@ -68,19 +52,12 @@ impl ClusterEvidence<'_> {
         }
         Waiting("the cluster is healthy, but its backup does not complete".to_owned())
     }
-
-    fn diagnose_unmet_expectation(&self) -> ExpectationProgress {
-        self.dead_end_if_corruption_is_inconclusive()
-            .or_else(|| self.find_unrecoverable_state())
-            .map_or_else(|| waiting_on_stuck_operator(self.resource), Unmeetable)
-    }
 }
 
-/// Explains a `patch` of `cluster` that the operator has neither applied nor rejected.
-pub(crate) fn diagnose_ignored_patch(cluster: &Value, patch: &Value) -> ExpectationProgress {
+/// Explains a `patch` that the operator has neither applied nor rejected.
+pub(crate) fn diagnose_ignored_patch(patch: &Value) -> ExpectationProgress {
     let field = json_path::first_leaf_path(patch);
-    let missing = format!("the operator neither applied nor rejected the change to {field}");
-    dead_end_if_store_blocks_version_change(cluster).map_or(Waiting(missing), Unmeetable)
+    Waiting(format!("the operator neither applied nor rejected the change to {field}"))
 }
 
 pub(crate) fn check_same_objects(
@@ -99,7 +76,10 @@ pub(crate) fn check_same_objects(
 /// The message quotes only the `reason` of the `Degraded` or `Progressing` condition, so that failures with the same
 /// cause have the same text.
 fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
-    let Some(reason) = degraded_reason(resource).or(progressing_reason(resource)) else {
+    let mut conditions = resource.conditions.iter();
+    let outage = conditions.find(|it| it.kind == "Available" && it.reason == "NoSpace");
+    let outage = outage.map(|it| it.reason.as_str());
+    let Some(reason) = outage.or(degraded_reason(resource)).or(progressing_reason(resource)) else {
         return Waiting("the operator is stuck, and the status gives no reason".to_owned());
     };
     Waiting(format!("the operator is stuck (status condition reason: {reason})"))

@@ -9,10 +9,9 @@
 //! | [`spec`] | whether the operator rejects a valid spec, or upgrades outside the maintenance window |
 //! | [`floors`] | which writes must survive a restore or recovery |
 //! | [`final_checks`] | whether the cluster recovers, converges, and applies an edit |
-//! | [`dead_ends`] | whether the operator is exempt from the final checks; [`dead_end_kind`] names the exemptions |
+//! | [`advice`] | whether a step in `status.nextSteps` is needed, and loses no more than necessary |
 
-pub(crate) mod dead_end_kind;
-pub(crate) mod dead_ends;
+pub(crate) mod advice;
 pub(crate) mod durability;
 pub(crate) mod evidence;
 pub(crate) mod final_checks;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use chaos::{Observation, Violation, observation::ObservedCluster};
-use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::Value;
 
 use crate::inputs::{INPUT_TABLE, SpecValidity};
@@ -109,10 +108,9 @@ impl SpecComplianceOracle {
         resource: &ObservedCluster,
         cluster_json: &Value,
     ) -> Option<String> {
-        // A full database, a restart from size 0 and a restore all start members with the current spec.
-        let restarts_anyway = resource.conditions.iter().any(|it| it.reason == "NoSpace")
-            || resource.wanted == 0
-            || resource.annotations.contains_key(RESTORE_ANNOTATION);
+        // A restart from size 0 and a restore start all members with the current spec.
+        let restarts_anyway =
+            resource.wanted == 0 || resource.conditions.iter().any(|it| it.reason == "Restoring");
         if !resource.awaits_approval || restarts_anyway {
             self.frozen_version = None;
         } else if observed.check_converged(resource.wanted).is_ok()

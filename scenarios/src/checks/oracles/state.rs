@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::{
-    dead_end_kind::DeadEndKind,
     durability::{PendingRecoveryRequests, RecoveryOutcomeEvidence},
     spec::SpecComplianceOracle,
 };
@@ -41,22 +40,25 @@ pub(crate) struct UnscriptedOracleState {
     /// Identifies the cluster's current data: its UID, etcd cluster ID and quorum recovery count, from the last status.
     pub(crate) lineage: DataHistoryId,
     /// Whether a fault or the user has destroyed some data, and the cluster has not yet fully recovered from that.
-    pub(super) is_damaged: bool,
+    pub(crate) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
     /// Whether the in-place restore requested by the latest `restore` annotation is expected to succeed. True if the
     /// annotation names a backup or a time that the status promised, or if the cluster's status recommended the annotation.
     pub(super) is_in_place_restore_possible: bool,
     /// Whether `spec.bootstrap.restore` must succeed, because it selects data that is in the backup store.
-    pub(super) is_bootstrap_restore_possible: bool,
+    pub(crate) is_bootstrap_restore_possible: bool,
     /// The deadline for a pending restore to start. If the cluster's status still reports `RestorePending` at this
     /// time, the test treats the restore as rejected.
     restore_deadline: Option<Duration>,
     /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore a backup that was
     /// taken with this version.
     pub(super) newest_release: Option<(u16, u16)>,
-    /// Set if the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
-    pub(crate) dead_end: Option<DeadEndKind>,
+    /// Whether the simulated user could not take a needed step in this world. Later expectations are then skipped.
+    pub(crate) is_abandoned: bool,
+    /// Whether the user has withdrawn a restore that could not succeed, during the current outage.
+    pub(crate) has_given_up_on_backups: bool,
+    pub(crate) has_opened_mesh: bool,
     /// The times to which the status promised a restore at the last observation without a fault.
     pub(super) restorable_times: Option<RangeInclusive<Timestamp>>,
     /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
@@ -70,8 +72,7 @@ pub(crate) struct UnscriptedOracleState {
 impl UnscriptedOracleState {
     /// See [`ClientWriteLedger::lost_period`].
     pub(crate) fn lost_writes(&self) -> Option<(Duration, bool)> {
-        let is_all_lost = self.dead_end == Some(DeadEndKind::DataLost);
-        Some(self.ledger.as_ref()?.lock().lost_period(is_all_lost, LOST_WRITE_CHECK_INTERVAL))
+        Some(self.ledger.as_ref()?.lock().lost_period(LOST_WRITE_CHECK_INTERVAL))
     }
 
     /// Returns when the most recent acknowledged write in the [`ClientWriteLedger`] was sent, as time since the run started.
@@ -178,7 +179,7 @@ impl UnscriptedOracleState {
             && self.has_recent_acknowledged_write(observed.at)
             && !has_fault
         {
-            self.is_damaged = false;
+            (self.is_damaged, self.has_given_up_on_backups) = (false, false);
         }
         violations
     }

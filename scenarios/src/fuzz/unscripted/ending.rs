@@ -1,7 +1,7 @@
-//! Generates the end of an unscripted scenario: remove whatever blocks the operator, then run the final checks.
+//! Generates the end of an unscripted scenario: one of three [`Ending`]s, and then the final checks.
 
-use chaos::targeting::FaultDamageKind;
-use rand::Rng;
+use chaos::targeting::{FaultDamageKind, FaultTarget};
+use rand::{Rng, rngs::SmallRng};
 
 use super::{UnscriptedGenerator, span_from_secs};
 use crate::{
@@ -9,7 +9,9 @@ use crate::{
     scenario::{
         Action, Expectation, Instruction, Oracle, Span,
         actions::{
-            generic::{FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_STATUS_ADVICE},
+            generic::{
+                FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_STATUS_ADVICE, RETURN_TO_READY_SPEC,
+            },
             manual_changes::REMOVE_POD_QUOTA,
         },
     },
@@ -22,11 +24,41 @@ const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 /// Seconds allowed for a backup, or for a new cluster to start.
 const BACKUP_OR_STARTUP_TIMEOUT_SECS: u64 = 6 * 60;
 
+/// The timeout for a recovery beside a dead node. An operator may wait half an hour for a node to return.
+const REPLACEMENT_TIMEOUT_SECS: u64 = 45 * 60;
+
+const NODE_FAULT_NAME: &str = "switch off the node of";
+const LONGEST_FAULT_SECS: u64 = 24 * 3600;
+
+/// What the operator gets before the final checks. In each, the user adds a node only if there is no room without it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// Every fault is healed.
+    Healed,
+    /// A node whose failure the cluster tolerates is dead for good, and its Node object stays.
+    DeadNode,
+    /// The user returns to the last spec that was Ready, which has fitted the nodes.
+    Undone,
+}
+
+impl Ending {
+    pub(super) fn draw(random: &mut SmallRng) -> Self {
+        match random.random_range(0..10) {
+            0..6 => Self::Healed,
+            6..8 => Self::DeadNode,
+            _ => Self::Undone,
+        }
+    }
+}
+
 impl UnscriptedGenerator {
     /// Appends instructions that heal all faults, remove blocking annotations and quotas, and expect the cluster to
     /// recover.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push_if_valid(Instruction::Do(Action::Heal));
+        if self.ending == Ending::DeadNode && !self.try_push_dead_node() {
+            self.ending = Ending::Healed;
+        }
         // The user does not approve maintenance here: the operator must make repairs without that approval.
         self.push_if_valid(FOLLOW_URGENT_STATUS_ADVICE.with_duration(Span::SECOND));
         self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
@@ -46,15 +78,28 @@ impl UnscriptedGenerator {
         for key in blocking {
             self.try_push_annotation_removal(key);
         }
-        if self.is_safety_only {
-            self.push_wait_instruction(150_000);
-        } else {
-            self.push_recovery_expectation();
+        if self.ending == Ending::Undone {
+            self.push_if_valid(RETURN_TO_READY_SPEC.to_instruction());
         }
+        self.push_recovery_expectation();
+    }
+
+    fn try_push_dead_node(&mut self) -> bool {
+        let kind = self.swarm.find_allowed_fault_kind(NODE_FAULT_NAME);
+        let Some(kind) = kind.filter(|_| self.spec.cluster_size() >= 3) else { return false };
+        // The healed members need a moment before one of them is expendable.
+        let millis = self.random.random_range(5..=60) * 1_000;
+        self.push_wait_instruction(millis);
+        let fault = kind.with_target(FaultTarget::Expendable);
+        self.try_push_fault(fault.with_duration(span_from_secs(LONGEST_FAULT_SECS)))
     }
 
     pub(super) fn push_recovery_expectation(&mut self) {
-        self.push_oracle_expectation(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
+        let timeout_secs = match self.ending {
+            Ending::DeadNode => REPLACEMENT_TIMEOUT_SECS,
+            Ending::Healed | Ending::Undone => CONVERGE_TIMEOUT_SECS,
+        };
+        self.push_oracle_expectation(Oracle::Recovers, timeout_secs);
     }
 
     pub(super) fn push_convergence_expectation(&mut self) {
@@ -64,6 +109,10 @@ impl UnscriptedGenerator {
 
     pub(super) fn append_convergence_steps(&mut self) {
         self.push_convergence_expectation();
+        // After an undo, the generator does not know the spec. A dead node may have held the backup volume.
+        if self.ending != Ending::Healed {
+            return;
+        }
         if INPUT_TABLE.has_simulated_backup_store(self.spec.valid_spec()) {
             // A cluster runs one backup at a time, and all requested backups may still be queued.
             let queue_secs = self.requested_backups * self.snapshot_transfer_secs;

@@ -86,7 +86,6 @@ fn generator_for_existing_cluster(seed: Seed, kinds: &[Fault]) -> UnscriptedGene
     let spec = SpecGenerator::for_existing_cluster(&mut seed.stream("spec"), is_reversible);
     let mut generator = UnscriptedGenerator {
         is_episode: true,
-        is_safety_only: false,
         ..UnscriptedGenerator::with_spec(seed, kinds, &KubernetesSetup::default(), spec, None)
     };
     // The state learns that the cluster exists. The episode itself does not create it.

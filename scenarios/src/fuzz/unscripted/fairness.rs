@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use chaos::targeting::FaultTarget;
 use serde_json::Value;
 
 use crate::{
@@ -26,6 +27,9 @@ pub(in crate::fuzz) fn check_scenario_is_feasible(scenario: &Scenario) -> Result
     for line in scenario.instructions() {
         match line {
             Instruction::Do(Action::User(action)) => state.apply_action(action)?,
+            // The operator must cope with such a fault while it lasts.
+            Instruction::Do(Action::InjectFault(it))
+                if it.fault.target() == Some(FaultTarget::Expendable) => {}
             Instruction::Do(Action::InjectFault(_)) => {
                 state.obstacles.insert(ObstacleToOperator::Fault);
             }
@@ -126,12 +130,6 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
         if !self.obstacles.is_empty() {
             return Err("the scenario checks the cluster while a fault, a quota or an annotation \
              still blocks the operator");
-        }
-        if INPUT_TABLE.fields_set_in_spec(&self.spec).any(|(_, field)| field.may_block_progress) {
-            return Err(
-                "the scenario expects a running cluster, but the nodes may not satisfy its \
-                spec. Remove the fields that scenarios/src/inputs/table.yaml marks with `blocks`",
-            );
         }
         if self.spec["size"] == 0 {
             return Err("the scenario expects a running cluster, but spec.size is 0. Increase it");

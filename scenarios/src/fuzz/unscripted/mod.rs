@@ -9,6 +9,7 @@ mod episode;
 mod fairness;
 mod operations;
 mod prefix;
+mod scarcity;
 mod spec;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,7 @@ use chaos::{faults::Fault, targeting::FaultDamageKind};
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-use self::spec::SpecGenerator;
+use self::{ending::Ending, spec::SpecGenerator};
 pub(super) use self::{
     episode::{generate_episode, generate_overlapping_faults},
     fairness::check_scenario_is_feasible,
@@ -39,9 +40,6 @@ use crate::{
         state::ScenarioState,
     },
 };
-
-/// The fraction of unscripted scenarios that check only invariants, and end without waiting for the cluster to recover.
-const SKIP_FINAL_CHECKS_PROBABILITY: f64 = 0.25;
 
 /// The probability that a scenario is limited to a few kinds of operation and one or two spec fields.
 ///
@@ -65,22 +63,16 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
     if seed.stream("zones").random_bool(EXTRA_ZONES_PROBABILITY) {
         surroundings.places.volumes = VolumeTopology::Zone;
     }
-    let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
+    let mut generator = UnscriptedGenerator::new(seed, kinds, &mut surroundings);
     let mut steps = vec![
         generator.build_step("create", UnscriptedGenerator::push_cluster_creation_phase),
         generator.build_step("overlapping operations", UnscriptedGenerator::push_random_operations),
         generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase),
     ];
     steps[0].instructions.extend(random_client_actions(&mut seed.stream("clients")));
-    if !generator.is_safety_only {
-        steps.push(generator.build_step("converge", UnscriptedGenerator::append_convergence_steps));
-    }
+    steps.push(generator.build_step("converge", UnscriptedGenerator::append_convergence_steps));
     // The external members have no probes.
     surroundings.environment.requires_probes &= !generator.spec.has_field("bootstrap.join");
-    // A restore pod mounts the backup volume and a member's, so both have to be on one node.
-    if generator.spec.has_field("backup.store.volume") {
-        surroundings.places.volumes = VolumeTopology::Everywhere;
-    }
     let scenario = Scenario {
         story: Vec::new(),
         run_as: ScenarioOptions::default(),
@@ -110,7 +102,7 @@ struct UnscriptedGenerator {
     swarm: FaultGenerator,
     /// The kinds of faults that the command line allows.
     kinds: Vec<Fault>,
-    is_safety_only: bool,
+    ending: Ending,
     is_narrow: bool,
     /// Whether every operation must be reversible, because a soak run continues afterwards.
     is_episode: bool,
@@ -135,13 +127,17 @@ struct UnscriptedGenerator {
 }
 
 impl UnscriptedGenerator {
-    fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
+    fn new(seed: Seed, kinds: &[Fault], surroundings: &mut KubernetesSetup) -> Self {
         let is_tainted = surroundings.environment.tainted;
         let mut spec =
             SpecGenerator::with_random_initial_spec(&mut seed.stream("spec"), is_tainted);
         let prefix =
             prefix::maybe_choose_scenario_prefix(&mut seed.stream("prefix"), kinds, &mut spec);
-        Self::with_spec(seed, kinds, surroundings, spec, prefix)
+        if prefix.is_none() {
+            scarcity::add_scarcity(&mut seed.stream("scarcity"), surroundings, &mut spec);
+        }
+        let ending = Ending::draw(&mut seed.stream("ending"));
+        Self { ending, ..Self::with_spec(seed, kinds, surroundings, spec, prefix) }
     }
 
     fn with_spec(
@@ -161,7 +157,7 @@ impl UnscriptedGenerator {
         state.unscripted = true;
         let snapshot_transfer = surroundings.environment.snapshot_transfer;
         Self {
-            is_safety_only: random.random_bool(SKIP_FINAL_CHECKS_PROBABILITY),
+            ending: Ending::Healed,
             is_narrow,
             is_episode: false,
             short_waits_left: match !is_narrow && random.random_bool(0.4) {

@@ -13,7 +13,7 @@ use crate::{
     inputs::{AnnotationTestInputs, INPUT_TABLE, WhenInputCanBeSet, YamlFlowMapping},
     scenario::{
         Action, Instruction,
-        actions::{cluster::DELETE, generic},
+        actions::{cluster::DELETE, generic, manual_changes::RESTORE_NAMESPACE},
         slot::SlotValue,
     },
 };
@@ -34,13 +34,15 @@ enum Operation {
     /// A fault that silently corrupts stored data: a backup object, a database, a volume or the CRD.
     Damage,
     Recreate,
+    /// A restore of the namespace onto its own volumes, often just after one of them was destroyed.
+    RestoreNamespace,
     ChangeReaction,
     RepeatAdvice,
 }
 
 /// The random operations that do not come from `inputs/table.yaml`, as `(operation, probability, weight)`. A scenario
 /// enables each operation with its probability, then picks among the enabled ones by weight.
-const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
+const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 10] = [
     (Operation::Edit, 0.9, 6),
     (Operation::EditAndUndo, 0.4, 2),
     (Operation::Mistake, 0.2, 1),
@@ -48,6 +50,7 @@ const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
     (Operation::LoseData, 0.6, 2),
     (Operation::Damage, 0.35, 2),
     (Operation::Recreate, 0.4, 2),
+    (Operation::RestoreNamespace, 0.12, 1),
     (Operation::ChangeReaction, 0.3, 1),
     (Operation::RepeatAdvice, 0.3, 1),
 ];
@@ -82,7 +85,7 @@ impl UnscriptedGenerator {
     }
 
     fn choose_operation_kinds_with_weights(&mut self) -> Vec<(Operation, u32)> {
-        use Operation::{Annotate, Other};
+        use Operation::{Annotate, Damage, LoseData, Other, Recreate, RestoreNamespace};
         let weight = WEIGHT_OF_OPERATIONS_FROM_YAML;
         let annotations =
             INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenInputCanBeSet::Always);
@@ -90,8 +93,7 @@ impl UnscriptedGenerator {
         let is_episode = self.is_episode;
         let actions = INPUT_TABLE.actions.iter().filter(|it| !(is_episode && it.irreversible));
         let actions = actions.map(|it| (Other(&it.lines, &it.needs), it.odds, weight));
-        let is_destructive =
-            |it| matches!(it, Operation::LoseData | Operation::Damage | Operation::Recreate);
+        let is_destructive = |it| matches!(it, LoseData | Damage | Recreate | RestoreNamespace);
         let built_in =
             BUILT_IN_OPERATIONS.into_iter().filter(|(it, ..)| !(is_episode && is_destructive(*it)));
         let all = built_in.chain(annotations).chain(actions);
@@ -113,7 +115,7 @@ impl UnscriptedGenerator {
             Edit | EditAndUndo | Mistake | ChangeReaction | RepeatAdvice => false,
             Annotate(_, row) => self.spec_has_all_fields(&row.needs),
             Other(_, needs) => self.spec_has_all_fields(needs),
-            Fault | LoseData | Damage | Recreate => true,
+            Fault | LoseData | Damage | Recreate | RestoreNamespace => true,
         });
         let count = self.random.random_range(1..=2);
         let chosen =
@@ -152,6 +154,7 @@ impl UnscriptedGenerator {
             LoseData => self.try_push_data_loss_fault(),
             Damage => self.try_push_corruption_fault(|_| true),
             Recreate => self.try_push_cluster_recreation(),
+            RestoreNamespace => self.try_push_namespace_restore(),
             ChangeReaction => self.try_push_reaction_to_status_advice(),
             RepeatAdvice => {
                 self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
@@ -255,13 +258,31 @@ impl UnscriptedGenerator {
         }
     }
 
-    fn try_push_data_loss_fault(&mut self) -> bool {
+    fn draw_data_loss_fault(&mut self) -> Option<Fault> {
         let destroys = |it: &&Fault| {
             let row = it.definition();
             row.destroys_data && row.place == FaultLocation::Member && row.damage.is_none()
         };
         let faults: Vec<Fault> = self.kinds.iter().filter(destroys).copied().collect();
-        let fault = choose_weighted(&mut self.random, &faults, |it| it.definition().probability);
+        choose_weighted(&mut self.random, &faults, |it| it.definition().probability)
+    }
+
+    fn try_push_namespace_restore(&mut self) -> bool {
+        // A restored cluster would use its `spec.bootstrap` again, whose source may be gone.
+        if self.spec.has_field("bootstrap") {
+            return false;
+        }
+        // The deletion of the namespace's pods needs their nodes.
+        self.push_if_valid(Instruction::Do(Action::Heal));
+        let fault = self.draw_data_loss_fault().filter(|_| self.random.random_bool(0.6));
+        if let Some(fault) = fault.filter(|_| self.spec.cluster_size() >= 3) {
+            self.try_push_fault(fault.with_target(FaultTarget::Any));
+        }
+        self.push_if_valid(RESTORE_NAMESPACE.to_instruction())
+    }
+
+    fn try_push_data_loss_fault(&mut self) -> bool {
+        let fault = self.draw_data_loss_fault();
         let [leader, majority] = [TargetRole::Leader, TargetRole::Majority].map(FaultTarget::OrAny);
         let targets = [leader, majority, majority, FaultTarget::All];
         let target = targets.choose(&mut self.random).copied();

@@ -122,6 +122,14 @@ impl SpecGenerator {
         json_path::get(&self.valid, path).is_some()
     }
 
+    /// Whether a field below `path` is set, or a later edit may set one. A field that needs a store may choose any.
+    pub(super) fn may_use_field(&self, path: &str) -> bool {
+        let section = path.split('.').next().unwrap_or(path);
+        self.has_field(path)
+            || !self.has_field(section)
+                && self.rows.iter().any(|(row, _)| json_path::is_within(row, section))
+    }
+
     pub(super) fn cluster_size(&self) -> u64 {
         self.valid["size"].as_u64().unwrap_or(0)
     }
@@ -236,7 +244,6 @@ impl SpecGenerator {
                 && nested.any(|(path, field)| field.latent && self.has_field(path));
             let is_visible = !replaces_section
                 && !row.1.permanent
-                && !row.1.may_block_progress
                 && candidate["size"] != 0
                 && self.is_change_allowed(&candidate, Always);
             is_visible.then(|| self.edit_as_patch(|spec| spec.valid = candidate))?
@@ -250,9 +257,6 @@ impl SpecGenerator {
         self.edit_as_patch(|spec| {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
-            }
-            for (path, _) in INPUT_TABLE.fields.iter().filter(|(_, it)| it.may_block_progress) {
-                json_path::remove(&mut spec.valid, path);
             }
             let is_edited = spec.rows.iter().any(|it| it.0 == "storage.size");
             let sizes =

@@ -100,9 +100,11 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
 fn the_final_backup_has_time_to_wait_for_all_queued_backups() {
     let mut setup = KubernetesSetup::default();
     setup.environment.snapshot_transfer = Some(span_from_secs(90));
-    let mut generators = (1..100).map(|seed| UnscriptedGenerator::new(Seed(seed), &[], &setup));
-    let has_store =
-        |it: &UnscriptedGenerator| INPUT_TABLE.has_simulated_backup_store(it.spec.valid_spec());
+    let mut generators =
+        (1..100).map(|seed| UnscriptedGenerator::new(Seed(seed), &[], &mut setup.clone()));
+    let has_store = |it: &UnscriptedGenerator| {
+        it.ending == Ending::Healed && INPUT_TABLE.has_simulated_backup_store(it.spec.valid_spec())
+    };
     let mut generator = generators.find(has_store).expect("a spec with a backup store");
     let backup = "apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: b}}";
     for line in ["create the cluster"].into_iter().chain([backup; 20]) {

@@ -37,8 +37,6 @@ pub struct RunOutcome {
     pub remarks: Option<AdapterNotes>,
     /// Number of injected faults, by fault kind and cluster state.
     pub situations: BTreeMap<String, u64>,
-    /// The state that kept an unscripted scenario from meeting its final expectations, through no fault of the operator.
-    pub dead_end: Option<String>,
     /// How often each Kubernetes object was created and deleted. Empty unless Kubernetes is simulated.
     pub object_counts: BTreeMap<String, CreateDeleteCounts>,
     /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
@@ -83,7 +81,6 @@ impl RunOutcomeWithTrace {
             remarks: None,
             said: Vec::new(),
             situations: BTreeMap::new(),
-            dead_end: None,
             object_counts: BTreeMap::new(),
             untested: Vec::new(),
             has_skipped_check: false,

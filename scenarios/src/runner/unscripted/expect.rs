@@ -5,17 +5,18 @@ use std::{collections::BTreeSet, time::Duration};
 use chaos::json_path;
 use serde_json::{Value, json};
 
-use super::{RunFailure, ScenarioRun, StepResult};
+use super::{RunFailure, ScenarioRun, StepResult, advice::Deliberation};
 use crate::{
-    checks::oracles::{
-        dead_end_kind::DeadEnd,
-        dead_ends::dead_end_if_nodes_are_too_small,
-        evidence::ClusterEvidence,
-        final_checks::{
-            ExpectationProgress::{self, Done, Unmeetable, Waiting},
-            check_same_objects, diagnose_ignored_patch,
+    checks::{
+        oracles::{
+            evidence::ClusterEvidence,
+            final_checks::{
+                ExpectationProgress::{self, Done, Waiting},
+                check_same_objects, diagnose_ignored_patch,
+            },
+            spec,
         },
-        spec,
+        room::Room,
     },
     client::{object_fields::FlattenedObjectFields, second_cluster_name},
     inputs::{INPUT_TABLE, YamlFlowMapping},
@@ -26,10 +27,6 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long an expectation must seem impossible to meet before it is skipped. After quorum loss, the operator waits one
-/// minute before it recommends a recovery, so this period must be longer.
-const UNMEETABLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
-
 impl ScenarioRun<'_> {
     pub(in crate::runner) async fn check_oracle_expectation(
         &mut self,
@@ -37,7 +34,7 @@ impl ScenarioRun<'_> {
         oracle: &Oracle,
     ) -> StepResult {
         match oracle {
-            _ if self.oracles.dead_end.is_some() => {
+            _ if self.oracles.is_abandoned => {
                 let why = "an earlier check was skipped, so this one cannot run either. For the \
                      cause, see the earlier `skipped` lines";
                 self.skip_expectation(expectation, why);
@@ -69,32 +66,33 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         progress: impl AsyncFn(&mut Self) -> Result<ExpectationProgress, RunFailure>,
     ) -> StepResult {
-        let deadline = self.user.elapsed() + expectation.max_check_duration();
-        let mut dead_end_since = None;
+        let mut deadline = self.user.elapsed() + expectation.max_check_duration();
+        let mut advice = Deliberation::default();
         loop {
             self.observe_and_check_invariants().await?;
-            let now = self.user.elapsed();
-            match progress(self).await? {
-                Done => return Ok(()),
-                Unmeetable(DeadEnd(kind, why)) => {
-                    let since = *dead_end_since.get_or_insert(now);
-                    if now >= since + UNMEETABLE_EXPECTATION_GRACE_PERIOD {
-                        let why = format!("{why}. The check counts as untested, not as failed");
-                        self.skip_expectation(expectation, &why);
-                        self.oracles.dead_end = Some(kind);
-                        return Ok(());
-                    }
-                }
-                Waiting(missing) if now >= deadline => {
-                    return Err(expectation_timeout_failure(expectation, &missing));
-                }
-                Waiting(_) => dead_end_since = None,
+            let Waiting(missing) = progress(self).await? else { return Ok(()) };
+            if self.take_due_deliberate_step(&mut advice).await? {
+                deadline = self.user.elapsed() + expectation.max_check_duration();
+            }
+            if self.oracles.is_abandoned {
+                self.skip_expectation(expectation, "the user could not take the advised step");
+                return Ok(());
+            }
+            if self.user.elapsed() >= deadline {
+                let mut failure = expectation_timeout_failure(expectation, &missing);
+                failure.reason.extend(advice.objection.map(|it| format!(". {it}")));
+                return Err(failure);
             }
             self.advance_time_with_observe_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
         }
     }
 
-    fn evidence(&self) -> Result<ClusterEvidence<'_>, RunFailure> {
+    pub(super) fn evidence_with_objects(&self) -> Result<ClusterEvidence<'_>, RunFailure> {
+        let objects = self.user.read_objects_for_fact_checks(&self.scenario.cluster.name);
+        Ok(ClusterEvidence { objects, ..self.evidence()? })
+    }
+
+    pub(super) fn evidence(&self) -> Result<ClusterEvidence<'_>, RunFailure> {
         let seen =
             self.last.as_ref().and_then(|observed| Some((observed, observed.resource.as_ref()?)));
         let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
@@ -103,9 +101,14 @@ impl ScenarioRun<'_> {
             oracles: &self.oracles,
             observed,
             resource,
-            has_mesh: self.scenario.surroundings.environment.denies_metrics,
+            has_mesh: self.scenario.surroundings.environment.denies_metrics
+                && !self.oracles.has_opened_mesh,
+            objects: None,
             has_etcd_user: *self.user.has_created_etcd_user.lock(),
             member_ids_with_data: Box::new(|pod| self.user.member_ids_with_data(pod)),
+            member_ids_with_intact_volume: Box::new(|pod| {
+                self.user.member_ids_with_intact_volume(pod)
+            }),
             has_bit_flip: Box::new(|pod| self.user.pod_has_bit_flip(pod)),
         })
     }
@@ -171,6 +174,12 @@ impl ScenarioRun<'_> {
         patch: &YamlFlowMapping,
     ) -> StepResult {
         let cluster = self.oracles.object.clone();
+        let mut patched = cluster["spec"].clone();
+        json_patch::merge(&mut patched, patch.value());
+        if patched == cluster["spec"] {
+            self.skip_expectation(expectation, "the spec already has these values");
+            return Ok(());
+        }
         let before = self.read_pvc_sizes_and_owned_objects(&cluster).await?;
         let what = format!("user: patch the spec with {patch}");
         self.events.add(TimelineEntrySource::User, what);
@@ -182,9 +191,20 @@ impl ScenarioRun<'_> {
             if is_rejected || run.read_pvc_sizes_and_owned_objects(&cluster).await? != before {
                 return Ok(Done);
             }
-            Ok(diagnose_ignored_patch(&run.oracles.object, patch.value()))
+            Ok(diagnose_ignored_patch(patch.value()))
         })
         .await
+    }
+
+    async fn make_room_for_second_cluster(&mut self) -> StepResult {
+        let evidence = self.evidence_with_objects()?;
+        let needed = 2 * evidence.resource.wanted as usize;
+        let room = evidence.objects.as_ref().map_or(needed, |it| Room::new(it).total());
+        drop(evidence);
+        for _ in room..needed {
+            self.add_node_for(None).await?;
+        }
+        Ok(())
     }
 
     async fn check_objects_match_fresh_cluster(&mut self, expectation: &Expectation) -> StepResult {
@@ -195,14 +215,11 @@ impl ScenarioRun<'_> {
         let manifest = YamlFlowMapping::from(json!({
             "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
         }));
+        self.make_room_for_second_cluster().await?;
         self.with_api_retries(async |user, _| user.apply_manifest(&name, &manifest).await).await?;
         self.poll_until_done(expectation, async |run| {
             let new =
                 run.with_api_retries(async |user, _| user.read_cluster_json(&name).await).await?;
-            if let Some(dead_end) = new.as_ref().and_then(|it| dead_end_if_nodes_are_too_small(it))
-            {
-                return Ok(Unmeetable(dead_end));
-            }
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
                 return Ok(Waiting(
                     "the check created a second cluster for comparison, but that cluster has not \

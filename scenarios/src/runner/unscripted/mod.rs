@@ -6,25 +6,24 @@
 //! and then restart with an empty request log. One extra client never stops, so that lost writes are still detected
 //! (see `client::write_ledger`).
 
+mod advice;
 mod expect;
 mod requests;
+mod steps;
+
+use std::sync::Arc;
 
 use chaos::{Observation, Violation, world::WorldOperationError};
+use operator::api::StepAction;
 
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
-    checks::oracles::{
-        durability::DataRecoveryRequestKind::Restore, evidence::has_completed_backup,
-    },
+    checks::oracles::durability::DataRecoveryRequestKind::Restore,
     client::{
         Cluster, User,
-        recommended_commands::{
-            self,
-            RecommendedKubectlCommand::{self, Annotate, Delete},
-        },
+        next_steps::{read_next_steps, recommended_steps},
     },
-    inputs::placeholder,
-    report::{TimelineEntrySource, Verdict, run::DiagramMarkerKind},
+    report::Verdict,
     scenario::{
         Step, UserAction,
         actions::{
@@ -46,9 +45,9 @@ impl ScenarioRun<'_> {
         self.is_unscripted = true;
         self.run_step(index, step).await?;
         self.is_unscripted = false;
-        if std::mem::take(&mut self.oracles).dead_end.is_some() {
-            let why = "the soak run cannot continue, because an episode has left the cluster in a \
-                       state that the operator cannot repair. See the `skipped` lines";
+        if std::mem::take(&mut self.oracles).is_abandoned {
+            let why = "the soak run cannot continue, because the cluster needs a step that the \
+                       simulated user cannot take. See the `skipped` lines";
             return Err(RunFailure::new(Verdict::Undecided, why.to_owned()));
         }
         Ok(())
@@ -64,8 +63,9 @@ impl ScenarioRun<'_> {
         if action.matches_definition(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();
-            let typed = Annotate { key: key.to_owned(), value: value.clone() };
-            let is_advised = self.is_recommended_by_status(&typed);
+            let typed = StepAction::Annotate { key: key.to_owned(), value: Some(value.clone()) };
+            let steps = read_next_steps(&self.oracles.object);
+            let is_advised = recommended_steps(&steps).any(|it| it.actions.contains(&typed));
             self.annotate_and_track_request(key, &value, is_advised).await?;
             return self.observe_and_check_invariants().await;
         }
@@ -129,6 +129,7 @@ impl ScenarioRun<'_> {
         let object = self
             .with_api_retries(async |user, cluster| user.read_cluster_json(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
+        self.record_if_ready(observed);
         let has_fault = !self.faults.has_no_active_faults();
         let violations = self.oracles.check_observation(observed, has_fault, self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
@@ -142,44 +143,16 @@ impl ScenarioRun<'_> {
         Ok(violations)
     }
 
-    /// Runs the `kubectl` command that a status condition recommends, as a user would. Does nothing until the user's
-    /// configured reaction time has passed.
-    pub(super) async fn run_recommended_command(&mut self) -> StepResult {
-        let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
-        let Some(resource) = resource else { return Ok(()) };
-        let Some(due) = self.user.take_due_recommended_command(resource) else { return Ok(()) };
-        let is_current = self.is_recommended_by_status(&due);
-        match &due {
-            Annotate { key, value } => {
-                if value.contains(placeholder::BACKUP_NAME_PLACEHOLDER)
-                    && !self.last.as_ref().is_some_and(has_completed_backup)
-                {
-                    return Ok(());
-                }
-                let value = self.expand_placeholders(value).await?;
-                let command = self.log_recommended_command(format!("annotate {key}={value}"));
-                let prepare = async |user: &User, _: &Cluster| {
-                    user.prepare_external_members_for_approval(key).await
-                };
-                self.try_action_or_record_skip(&command, prepare).await?;
-                self.annotate_and_track_request(key, &value, is_current).await
-            }
-            Delete(objects) => {
-                self.record_data_destroyed();
-                for (kind, name) in objects {
-                    let command = self.log_recommended_command(format!("delete {kind} {name}"));
-                    let delete =
-                        async |user: &User, _: &Cluster| user.delete_object(kind, name).await;
-                    self.try_action_or_record_skip(&command, delete).await?;
-                }
-                Ok(())
-            }
+    fn record_if_ready(&self, observed: &Observation) {
+        let is_ready = observed.resource.as_ref().is_some_and(|it| {
+            it.condition_status("Ready") == Some(true)
+                && it.observed_generation == Some(it.generation)
+                && self.oracles.object["metadata"]["generation"] == it.generation
+                && it.wanted > 0
+        });
+        if is_ready {
+            *self.user.last_ready_cluster.lock() = Some(Arc::clone(&self.oracles.object));
         }
-    }
-
-    fn is_recommended_by_status(&self, command: &RecommendedKubectlCommand) -> bool {
-        let resource = self.last.iter().flat_map(|observed| &observed.resource);
-        resource.flat_map(recommended_commands::recommended_commands).any(|it| it == *command)
     }
 
     async fn expand_placeholders(&mut self, text: &str) -> Result<String, RunFailure> {
@@ -187,14 +160,6 @@ impl ScenarioRun<'_> {
             user.expand_placeholders(&cluster.name, text).await
         })
         .await
-    }
-
-    fn log_recommended_command(&mut self, command: String) -> String {
-        self.oracles.manual_steps.push(command.clone());
-        let what = format!("follows the advice in the status: {command}");
-        self.events.add(TimelineEntrySource::User, format!("user: {what}"));
-        self.events.mark(DiagramMarkerKind::User, what, None);
-        command
     }
 
     fn record_data_destroyed(&mut self) {

@@ -83,7 +83,7 @@ impl ScenarioRun<'_> {
         self.oracles.floor_for_recovery(&self.user.read_backup_store(), self.settled_observation())
     }
 
-    fn settled_observation(&self) -> Option<&Observation> {
+    pub(super) fn settled_observation(&self) -> Option<&Observation> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let observed = self.last.as_ref().filter(|_| self.faults.has_no_active_faults());
         observed.filter(|it| self.checks.disruptions.data_destroyed_at < Some(it.at))

@@ -157,7 +157,7 @@ pub(crate) static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition 
 pub(crate) static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     syntax: "approve the pending request",
     alternative_syntax: Some("approve the recovery"),
-    meaning: "the user runs the `kubectl annotate` command that a status condition asks for, \
+    meaning: "the user runs the `kubectl annotate` command that the status asks for, \
         such as the command that approves a recovery from quorum loss",
     perform: |user, cluster, _| Box::pin(user.grant_approval_requested_in_status(&cluster.name)),
     ..ACTION_DEFAULTS
@@ -165,7 +165,7 @@ pub(crate) static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
 
 static SAVE_APPROVAL_COMMAND: ActionDefinition = ActionDefinition {
     syntax: "save the approval command",
-    meaning: "the user copies the `kubectl annotate` command that a status condition asks for, \
+    meaning: "the user copies the `kubectl annotate` command that the status asks for, \
          but does not run it yet",
     check_and_update_state: |state, _| {
         state.require_cluster()?;

@@ -1,5 +1,5 @@
-//! Generic user actions: set any spec field or annotation, apply any manifest, or run the commands that the cluster's
-//! status conditions recommend.
+//! Generic user actions: set any spec field or annotation, apply any manifest, or take the steps in the cluster's
+//! `status.nextSteps`.
 
 use chaos::{
     json_path,
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, EffectOnClusterData, UserAction};
 use crate::{
-    client::{User, recommended_commands::StatusAdviceFollowingPolicy},
+    client::{User, next_steps::AdvicePolicy},
     scenario::{
         MAX_CLUSTER_SIZE,
         state::{ScenarioState, require_condition},
@@ -27,6 +27,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &FOLLOW_URGENT_STATUS_ADVICE,
     &IGNORE_STATUS_ADVICE,
     &RERUN_LAST_ADVISED_COMMAND,
+    &RETURN_TO_READY_SPEC,
 ];
 
 pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
@@ -105,7 +106,7 @@ pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     syntax: "apply <yaml>",
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
-        --force-conflicts`. The object can be of any kind. In the header, Nodes replace the \
+        --force-conflicts`. The object can be of any kind, and a new Node adds a simulated machine. In the header, Nodes replace the \
         default nodes, and a StorageClass replaces the default class if it is named `standard` or \
         marked as the default",
     check_and_update_state: track_manifest,
@@ -134,58 +135,62 @@ fn track_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
 
 /// Default fields for actions that only `unscripted` scenarios may use, such as `follow all advice`.
 ///
-/// That action runs the kubectl commands that status conditions suggest. Such a command can discard data at any time,
+/// That action takes the steps in `status.nextSteps`. Such a step can discard data at any time,
 /// which other scenarios do not tolerate.
 const UNSCRIPTED_ONLY_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     check_and_update_state: |state, _| state.require_unscripted_mode(),
     ..ACTION_DEFAULTS
 };
 
-async fn follow_advice(
-    user: &User,
-    action: &UserAction,
-    approves_maintenance: bool,
-) -> WorldResult {
+fn follow_advice(user: &User, action: &UserAction, approves_maintenance: bool) -> WorldResult {
     let delay = action.duration_arg().duration();
-    let policy = Some(StatusAdviceFollowingPolicy { delay, approves_maintenance });
-    user.configure_recommended_command_scheduler(move |reader| reader.set_policy(policy)).await
+    user.advice.lock().policy = Some(AdvicePolicy { delay, approves_maintenance });
+    Ok(())
 }
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     syntax: "follow all advice after <duration>",
-    meaning: "from now on, whenever a status condition recommends a command, the user runs it after \
-         this delay",
-    perform: |user, _, it| Box::pin(follow_advice(user, it, true)),
+    meaning: "from now on, the user takes the recommended steps in `status.nextSteps` after this \
+        delay. Steps that do more than annotate or delete wait for a final expectation",
+    perform: |user, _, it| Box::pin(async { follow_advice(user, it, true) }),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     syntax: "follow urgent advice after <duration>",
-    meaning: "from now on, the user runs the commands that status conditions recommend, after \
-              this delay. Unlike with `follow all advice`, the user never approves routine \
-              restarts, which can wait for the maintenance window",
-    perform: |user, _, it| Box::pin(follow_advice(user, it, false)),
+    meaning: "like `follow all advice`, but the user never approves routine restarts, which \
+        can wait for the maintenance window",
+    perform: |user, _, it| Box::pin(async { follow_advice(user, it, false) }),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     syntax: "ignore all advice",
-    meaning: "cancels `follow all advice` or `follow urgent advice`, so the user again ignores the \
-              commands that status conditions recommend",
+    meaning: "cancels `follow all advice` or `follow urgent advice`, so the user again ignores \
+              `status.nextSteps`",
     perform: |user, _, _| {
-        Box::pin(user.configure_recommended_command_scheduler(|reader| reader.set_policy(None)))
+        user.advice.lock().policy = None;
+        Box::pin(async { Ok(()) })
     },
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
 
 pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
     syntax: "rerun the last advised command",
-    meaning: "the user repeats the last command that a status condition recommended, even if it is \
-         no longer recommended",
+    meaning: "the user repeats the last advised annotation or deletion, even if it is no longer \
+         recommended",
     perform: |user, _, _| {
-        Box::pin(user.configure_recommended_command_scheduler(|reader| {
-            reader.schedule_repeat_of_last_command()
-        }))
+        user.advice.lock().schedule_repeat_of_last_step();
+        Box::pin(async { Ok(()) })
     },
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
+};
+
+pub(crate) static RETURN_TO_READY_SPEC: ActionDefinition = ActionDefinition {
+    syntax: "return to the last Ready spec",
+    meaning: "the user undoes every edit since the cluster was last Ready",
+    check_and_update_state: |state, _| state.require_unscripted_mode().and(state.require_cluster()),
+    data: EffectOnClusterData::MembersChange,
+    perform: |user, cluster, _| Box::pin(user.return_to_last_ready_spec(&cluster.name)),
+    ..ACTION_DEFAULTS
 };

@@ -120,7 +120,7 @@ pub(crate) static FORCE_APPLY_INVALID_MANIFEST: ActionDefinition = ActionDefinit
     ..ACTION_DEFAULTS
 };
 
-static RESTORE_NAMESPACE: ActionDefinition = ActionDefinition {
+pub(crate) static RESTORE_NAMESPACE: ActionDefinition = ActionDefinition {
     syntax: "restore the namespace as Velero does",
     meaning: "the user deletes the cluster and its objects, and recreates those that Velero backs \
         up, with new UIDs and without owners or status. The PVCs keep their PersistentVolumes",

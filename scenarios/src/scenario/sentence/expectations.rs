@@ -129,14 +129,13 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     with_args(
         "expect the cluster recovers within <duration>",
-        "all members agree on the member list, and a new client can write. The check is skipped \
-         if recovery is impossible: all data is lost, or the operator rejected a restore",
+        "all members agree on the member list, and a new client can write. With `follow … \
+         advice`, the user takes each needed step in `status.nextSteps`, and DURATION starts anew",
         |values| from_oracle(Oracle::Recovers, values),
     ),
     with_args(
         "expect the cluster converges within <duration>",
-        "the cluster is Ready with its current spec. The check is skipped if the operator rejects \
-         the spec",
+        "the cluster is Ready with its current spec. Advice is followed in the same way",
         |values| from_oracle(Oracle::Converges, values),
     ),
     with_args(

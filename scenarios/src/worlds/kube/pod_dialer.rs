@@ -7,6 +7,7 @@ use std::{
     fmt::Debug,
     io,
     net::{IpAddr, SocketAddr},
+    sync::Arc,
     sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };

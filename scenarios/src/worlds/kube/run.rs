@@ -34,7 +34,7 @@ use super::{
     pod_dialer::{PodAccessMode, PodDialer},
     s3,
     sampler::ClusterStatusSampler,
-    world::KubeWorld,
+    world::{KubeFaults, KubeWorld},
 };
 use crate::{
     checks::invariants::ready_count_is_accurate::READY_COUNT_GRACE_PERIOD,
@@ -160,6 +160,7 @@ async fn set_up_world(
         relocated_s3 = Some(served.map_err(|it| world_setup_error("serve the S3 bucket", it))?);
     }
     let world = Arc::new(KubeWorld {
+        faults: KubeFaults::default(),
         relocated_s3,
         has_own_namespace: options.namespace.is_none(),
         sampler,

@@ -186,7 +186,7 @@ impl Membership {
                 self.peer_urls.insert(id, urls.clone());
             }
             CONF_CHANGE_UPDATE_NODE => {
-                drop(self.peer_urls.entry(id).and_modify(|it| it.clone_from(urls)))
+                self.peer_urls.entry(id).and_modify(|it| it.clone_from(urls));
             }
             CONF_CHANGE_REMOVE_NODE if self.is_learner.contains_key(&id) => {
                 self.is_learner.remove(&id);

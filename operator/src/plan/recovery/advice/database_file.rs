@@ -5,6 +5,7 @@ use super::{
     render::{RecoveryOption, Step},
 };
 use crate::{
+    api::Need,
     cluster::identity::{ClusterIdentity, DATA_MOUNT, data_dir},
     observe::{Observed, parse_member_id},
     plan::recovery::quorum_loss::LearnerDataCopy,
@@ -20,13 +21,15 @@ pub(super) fn option_to_restore_from_learner(
     let member = identity.member_name(learner.ordinal);
     let goal = format!("use the copy of the data on learner {member} (revision {revision})");
     let loss = format!("writes that had not reached {member} will be lost");
+    let actions = [Need::RestoredCopy.action_for(&member)];
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
-        let restore = option_to_restore_saved_file().goal;
+        let restore = option_to_restore_saved_file(&member).goal;
         let consequence = format!("{loss}, and {SAVE_DATA_FIRST_HINT}");
         let option = RecoveryOption::new(goal, consequence, [Step::Manual(restore)]);
-        return option.with_purpose("use the copy");
+        return option.with_purpose("use the copy").with_actions(actions);
     }
     RecoveryOption::new(goal, loss, database_restore_steps(identity, learner.ordinal, learner.id))
+        .with_actions(actions)
 }
 
 /// Returns an option if a former member's PVC may hold the last copy of the data. For example, a quorum recovery leaves
@@ -47,6 +50,7 @@ pub(super) fn option_to_restore_from_former_member(
                  left",
                 database_restore_steps(identity, ordinal, id),
             )
+            .with_actions([Need::RestoredCopy.action_for(identity.member_name(ordinal))])
         })
     })
 }

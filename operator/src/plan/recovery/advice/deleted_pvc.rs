@@ -8,6 +8,7 @@ use super::{
     restore_request::{restore_request_for_latest_backup, restore_steps},
 };
 use crate::{
+    api::{Need, StepAction},
     observe::Observed,
     plan::{
         membership::deleted_claim, recovery::stored_revisions::highest_revision_in_backup_store,
@@ -55,11 +56,9 @@ pub(in crate::plan) fn advice_for_saving_member_data(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
-) -> String {
+) -> RecoveryAdvice {
     let options = options_after_saving_data(desired, observed, ordinal);
-    Advice { problem: vec![SAVE_DATA_FIRST_HINT.to_owned()], only_if: None, options }
-        .render()
-        .message
+    Advice { problem: vec![SAVE_DATA_FIRST_HINT.to_owned()], only_if: None, options }.render()
 }
 
 /// Offers to delete the member's pod only if another volume, an external voter or a backup also has the cluster's data.
@@ -78,23 +77,26 @@ fn options_after_saving_data(
     let members = observed.membership.members().unwrap_or_default();
     let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
     let has_external_copy = observed.external_members.reports().any(|it| is_voter(it.member_id));
-    let mut options = vec![option_to_restore_saved_file()];
+    let (identity, member) = (&desired.identity, desired.identity.member_name(ordinal));
+    let mut options = vec![option_to_restore_saved_file(&member)];
     if has_backup || has_external_copy || observed.pods.keys().any(has_lasting_copy) {
-        let member = desired.identity.member_name(ordinal);
-        let namespace = &desired.identity.namespace;
-        options.push(RecoveryOption::new(
+        let deletion = StepAction::delete("pod", &member);
+        let command = deletion.render(&identity.name, &identity.namespace);
+        let option = RecoveryOption::new(
             format!("give up the data of {member}"),
             format!("this loses the writes that only {member} has"),
-            [Step::Manual(format!("run `kubectl delete pod {member} -n {namespace}`"))],
-        ));
+            [Step::Manual(format!("run {command}"))],
+        );
+        options.push(option.with_actions([deletion]));
     }
     options
 }
 
-pub(super) fn option_to_restore_saved_file() -> RecoveryOption {
+pub(super) fn option_to_restore_saved_file(member: &str) -> RecoveryOption {
     RecoveryOption::new(
         "restore the saved file into an EtcdCluster with another name (spec.bootstrap.restore.file)",
         "clients must then move to the new cluster",
         [],
     )
+    .with_actions([Need::RestoredCopy.action_for(member)])
 }

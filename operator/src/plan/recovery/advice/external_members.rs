@@ -5,6 +5,7 @@ use super::{
     render::{Advice, RecoveryAdvice, RecoveryOption, Step},
 };
 use crate::{
+    api::Need,
     cluster::identity::ClusterIdentity,
     etcd::MemberStatusResponse,
     observe::Observed,
@@ -15,7 +16,7 @@ use crate::{
 };
 
 /// The manual step that the conditions ask for if a running external member blocks a quorum recovery.
-pub const STOP_EXTERNAL_MEMBERS_ADVICE: &str = "stop the external members permanently";
+const STOP_EXTERNAL_MEMBERS_ADVICE: &str = "stop the external members permanently";
 
 /// Returns advice if an external voter is running, but the operator cannot log in to check its data.
 pub(in crate::plan) fn external_login_failure_advice(
@@ -37,7 +38,8 @@ pub(in crate::plan) fn external_login_failure_advice(
         "continue without the external members",
         "recovery options appear here once their client URLs stop answering",
         steps.map(Step::Manual),
-    );
+    )
+    .with_actions([Need::StoppedExternalMembers.action()]);
     Some(
         Advice { problem: vec![problem], only_if: IF_MAJORITY_STAYS_DOWN, options: vec![option] }
             .render(),
@@ -68,7 +70,8 @@ pub(super) fn advice_if_external_member_responds(
             format!("recover from {member} alone"),
             "writes that only other members had will be lost",
             [stop, "run the command that appears here".to_owned()].map(Step::Manual),
-        );
+        )
+        .with_actions([Need::StoppedExternalMembers.action()]);
         return Some(Advice {
             problem: Vec::new(),
             only_if: IF_MAJORITY_STAYS_DOWN,
@@ -90,13 +93,15 @@ pub(super) fn advice_if_external_member_responds(
             "restore etcd.db into an EtcdCluster with another name (spec.bootstrap.restore.file)",
             "clients must then move to the new cluster",
             [],
-        ),
+        )
+        .with_actions([Need::RestoredCopy.action()]),
         RecoveryOption::new(
             format!("recover from a backup{stored} or another copy"),
             "writes that only the external members have will be lost",
             [STOP_EXTERNAL_MEMBERS_ADVICE, "follow the steps that appear here"]
                 .map(|it| Step::Manual(it.to_owned())),
-        ),
+        )
+        .with_actions([Need::StoppedExternalMembers.action()]),
     ];
     Some(Advice { problem, only_if: IF_MAJORITY_STAYS_DOWN, options })
 }

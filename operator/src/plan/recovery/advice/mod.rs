@@ -15,7 +15,6 @@ mod unresponsive;
 pub(in crate::plan) use deleted_pvc::{
     SAVE_DATA_FIRST_HINT, advice_for_deleted_pvc, advice_for_saving_member_data,
 };
-pub use external_members::STOP_EXTERNAL_MEMBERS_ADVICE;
 pub(super) use external_members::external_login_failure_advice;
 use jiff::Timestamp;
 pub(in crate::plan) use render::RecoveryAdvice;

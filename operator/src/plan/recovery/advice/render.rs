@@ -3,6 +3,7 @@
 //! Invariants: an option states its consequence before its command. The approvals are in the order of their commands.
 
 use crate::{
+    api::{NextStep, StepAction, StepLoss},
     cluster::identity::ClusterIdentity,
     plan::{Approval, text::capitalize},
 };
@@ -25,6 +26,9 @@ pub(super) struct RecoveryOption {
     /// Completes "to ..., run this command".
     purpose: &'static str,
     steps: Vec<Step>,
+    loses: StepLoss,
+    /// What the goal and the manual steps ask for. It precedes the approvals.
+    manual_actions: Vec<StepAction>,
 }
 
 pub(super) enum Step {
@@ -34,11 +38,12 @@ pub(super) enum Step {
     Approve { command: String, approval: Approval },
 }
 
-/// Advice as the status shows it: a message, and the approval annotations that its commands set.
+/// Advice as the status shows it: a message, the approval annotations that its commands set, and its options.
 #[derive(Default)]
 pub(in crate::plan) struct RecoveryAdvice {
     pub(in crate::plan) message: String,
     pub(in crate::plan) approvals: Vec<Approval>,
+    pub(in crate::plan) options: Vec<NextStep>,
 }
 
 impl Step {
@@ -54,7 +59,31 @@ impl RecoveryOption {
         steps: impl IntoIterator<Item = Step>,
     ) -> Self {
         let steps = steps.into_iter().collect();
-        Self { goal: goal.into(), consequence: consequence.into(), purpose: "do so", steps }
+        Self {
+            goal: goal.into(),
+            consequence: consequence.into(),
+            purpose: "do so",
+            steps,
+            loses: StepLoss::RecentWrites,
+            manual_actions: Vec::new(),
+        }
+    }
+
+    /// Replaces the default, [`StepLoss::RecentWrites`].
+    pub(super) fn losing(self, loses: StepLoss) -> Self {
+        Self { loses, ..self }
+    }
+
+    pub(super) fn with_actions(self, actions: impl IntoIterator<Item = StepAction>) -> Self {
+        Self { manual_actions: actions.into_iter().collect(), ..self }
+    }
+
+    fn to_next_step(&self) -> NextStep {
+        let approvals = self.steps.iter().filter_map(|step| match step {
+            Step::Approve { approval, .. } => Some(approval.action()),
+            Step::Manual(_) => None,
+        });
+        NextStep::new(&self.goal, self.loses, self.manual_actions.iter().cloned().chain(approvals))
     }
 
     /// Names the steps' purpose, for an option whose consequence mentions another action.
@@ -67,6 +96,7 @@ impl Advice {
     /// Renders the advice as one paragraph. It starts in lower case, so that it can continue a sentence.
     pub(super) fn render(self) -> RecoveryAdvice {
         let (mut sentences, mut approvals) = (self.problem, Vec::new());
+        let options = self.options.iter().map(RecoveryOption::to_next_step).collect();
         let has_choice = self.options.len() > 1;
         let lead_in = self.only_if.map(|it| format!("{it}, ")).unwrap_or_default();
         sentences.extend(has_choice.then(|| format!("{lead_in}read all options and choose one")));
@@ -88,6 +118,6 @@ impl Advice {
             }
         }
         sentences.iter_mut().skip(1).for_each(|it| *it = capitalize(it));
-        RecoveryAdvice { message: sentences.join(". "), approvals }
+        RecoveryAdvice { message: sentences.join(". "), approvals, options }
     }
 }

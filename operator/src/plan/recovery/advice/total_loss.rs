@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
-    api::RestorePhase,
+    api::{Need, RestorePhase, StepAction, StepLoss},
     cluster::identity::ClusterIdentity,
     observe::{Observed, ParsedBeforeRestoreAnnotation},
     plan::{
@@ -37,20 +37,20 @@ pub(super) fn advice_for_total_loss(
     problem.extend(warning_to_stop_external_members(identity, observed));
     let (goal, request) = best_restore_after_total_loss(observed, now);
     let has_backup = request.is_some();
-    let step = request.map(|it| Step::approve(identity, it)).unwrap_or_else(|| {
-        let any = restore_request_for_current_outage("BACKUP", observed, now);
-        let command = any.kubectl_command(identity);
-        Step::Manual(format!(
-            "run this command with only BACKUP replaced by the backup's name: {command}"
-        ))
-    });
-    let restore = RecoveryOption::new(goal, "any later writes will be lost", [step]);
+    let restore = match request {
+        Some(request) => {
+            RecoveryOption::new(goal, LOSES_LATER_WRITES, [Step::approve(identity, request)])
+        }
+        None => option_to_restore_any_backup(identity, observed, goal, now),
+    };
     let Some(learner) = learner else {
-        let other = if has_no_member_ever_responded(observed) {
-            Some(option_to_start_over())
-        } else {
-            option_to_restore_from_former_member(identity, observed)
-        };
+        let is_unused = has_no_member_ever_responded(observed);
+        let former = option_to_restore_from_former_member(identity, observed);
+        let has_restore_failed =
+            observed.status.restore.as_ref().is_some_and(|it| it.phase != RestorePhase::Completed);
+        let start_over = (is_unused || !has_backup || has_restore_failed)
+            .then(|| option_to_start_over(identity, observed, is_unused));
+        let other = former.filter(|_| !is_unused).into_iter().chain(start_over);
         if !observed.status.kept_volumes.is_empty() {
             problem.push(KEPT_VOLUMES_HINT.to_owned());
         }
@@ -74,12 +74,40 @@ pub(super) fn advice_for_total_loss(
 const KEPT_VOLUMES_HINT: &str = "the PersistentVolumes in status.keptVolumes may hold newer data \
     than any backup, so check them first";
 
-fn option_to_start_over() -> RecoveryOption {
-    RecoveryOption::new(
-        "start over, if no client has ever written data",
-        "the operator has never seen this cluster serve requests, but any data will be lost",
-        [Step::Manual("delete the EtcdCluster and its PVCs".to_owned())],
-    )
+const LOSES_LATER_WRITES: &str = "any later writes will be lost";
+
+fn option_to_restore_any_backup(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    goal: String,
+    now: Timestamp,
+) -> RecoveryOption {
+    let request = restore_request_for_current_outage("BACKUP", observed, now);
+    let command = request.kubectl_command(identity);
+    let step =
+        format!("run this command with only BACKUP replaced by the backup's name: {command}");
+    RecoveryOption::new(goal, LOSES_LATER_WRITES, [Step::Manual(step)])
+        .with_actions([Need::BackupName.action(), request.action()])
+}
+
+fn option_to_start_over(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    is_unused: bool,
+) -> RecoveryOption {
+    let (goal, consequence) = match is_unused {
+        true => (
+            "start over, if no client has ever written data",
+            "the operator has never seen this cluster serve requests, but any data will be lost",
+        ),
+        false => ("start over, if no copy of the data is left", "the new cluster will be empty"),
+    };
+    let claims = observed.claims.keys().map(|it| StepAction::delete("pvc", identity.pvc_name(*it)));
+    let deletions = [StepAction::delete("etcdcluster", &identity.name)].into_iter().chain(claims);
+    let step = Step::Manual("delete the EtcdCluster and its PVCs, and create it again".to_owned());
+    RecoveryOption::new(goal, consequence, [step])
+        .losing(StepLoss::AllData)
+        .with_actions(deletions.chain([Need::NewCluster.action()]))
 }
 
 /// Describes the restore that loses the fewest writes, and returns its request if a backup is known.

@@ -5,6 +5,7 @@ use super::{
     render::{Advice, RecoveryOption, Step},
 };
 use crate::{
+    api::{Need, StepAction, StepLoss},
     cluster::identity::ClusterIdentity,
     observe::Observed,
     plan::{
@@ -18,7 +19,10 @@ use crate::{
     },
 };
 
-const KEEPS_DATA: &str = "this keeps that copy of the data";
+fn option_that_keeps_data(goal: String, need: StepAction) -> RecoveryOption {
+    let option = RecoveryOption::new(goal, "this keeps that copy of the data", []);
+    option.losing(StepLoss::Nothing).with_actions([need])
+}
 
 /// Advises the user to bring back such a voter. External voters that the user has listed in the `remove-members`
 /// annotation are left out.
@@ -36,7 +40,8 @@ pub(super) fn advice_if_voter_may_return(
     match external.filter(|_| options.is_empty() || learner.is_some()) {
         Some((names, removal)) => {
             let (members, those) = describe_external_members(&names);
-            options.push(RecoveryOption::new(format!("bring back {members}"), KEEPS_DATA, []));
+            let need = Need::RunningMember.action_for(&names);
+            options.push(option_that_keeps_data(format!("bring back {members}"), need));
             options.push(RecoveryOption::new(
                 format!("give up on {those}"),
                 format!("{those} must never start again. Recovery options then appear here"),
@@ -76,18 +81,20 @@ fn options_for_silent_volumes(
     let Some(ordinal) = ordinals.iter().copied().min_by_key(needs_new_node) else {
         return Vec::new();
     };
-    let remedy = if needs_new_node(&ordinal) {
-        "add a node that can mount it"
+    let (need, remedy) = if needs_new_node(&ordinal) {
+        (Need::Node, "add a node that can mount it")
     } else if observed.is_ready_pod_unreachable(ordinal) {
-        "let the operator reach its pod"
+        (Need::RunningMember, "let the operator reach its pod")
     } else if has_unreadable_metrics(observed, ordinal) {
-        "let the operator read its metrics on port 2381, which a NetworkPolicy or a service mesh may block"
+        let remedy = "let the operator read its metrics on port 2381, which a NetworkPolicy or a \
+            service mesh may block";
+        (Need::MetricsAccess, remedy)
     } else {
-        "get its pod running"
+        (Need::RunningMember, "get its pod running")
     };
-    let goal =
-        format!("member {} still has its volume, so {remedy}", identity.member_name(ordinal));
-    let mut options = vec![RecoveryOption::new(goal, KEEPS_DATA, [])];
+    let member = identity.member_name(ordinal);
+    let goal = format!("member {member} still has its volume, so {remedy}");
+    let mut options = vec![option_that_keeps_data(goal, need.action_for(member))];
     let has_backup = observed.latest_backup().is_some_and(|it| it.name.is_some());
     let are_all_ours = ordinals.len() == loss.silent.len();
     if needs_new_node(&ordinal) && has_backup && is_backup_last_resort && are_all_ours {
@@ -118,4 +125,5 @@ fn option_to_delete_pvcs(identity: &ClusterIdentity, ordinals: &[u32]) -> Recove
         "writes that no backup has will be lost",
         steps.map(Step::Manual),
     )
+    .with_actions(ordinals.iter().map(|it| StepAction::delete("pvc", identity.pvc_name(*it))))
 }

@@ -9,7 +9,7 @@ use crate::{
         shard::FailedScenario,
         stats::CampaignStats,
     },
-    report::format_count,
+    report::{Verdict, format_count},
 };
 
 /// The maximum number of seeds listed on one line. The JSON report has all of them.

@@ -66,9 +66,6 @@ pub(crate) fn render_text(campaign: &CampaignSummary<'_>, lists_situations: bool
     text.extend(
         findings::format_coverage_section(tally, lists_gaps).into_iter().map(|it| it + "\n"),
     );
-    for (dead_end, runs) in &tally.dead_ends {
-        text += &format!("{runs} of {} runs ended in a dead end: {dead_end}\n", tally.runs);
-    }
     let (reached, all) =
         (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
     let listed = if lists_situations {
@@ -127,7 +124,6 @@ pub(crate) fn render_json(campaign: &CampaignSummary<'_>) -> Value {
         "wall_s": wall.as_secs_f64(),
         "runs_per_core_minute": campaign.runs_per_core_minute().round(),
         "situations": tally.situations,
-    "dead_ends": tally.dead_ends,
         "to_reach": tally.coverage_target_count(),
         "not_reached": campaign.unreached_coverage_targets(),
         "failed": found,

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::world::{World, pod};
 use crate::{
-    api::resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
+    api::resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES},
     controllers::object::Meta,
 };
 
@@ -118,4 +118,42 @@ fn a_claim_written_while_its_volume_is_made_waits_for_the_next_resync() {
         claim.text("/status/phase") == "Bound"
     });
     assert_eq!(world.now.as_second() % 15, 0, "bound at {}", world.now);
+}
+
+fn hand_made_volume(name: &str, size: &str, node: &str) -> serde_json::Value {
+    let on_node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
+    json!({"metadata": {"name": name}, "spec": {
+        "capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"], "storageClassName": "local",
+        "local": {"path": "/mnt/disk"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_node]}]}},
+    }})
+}
+
+#[test]
+fn a_class_without_a_provisioner_has_only_its_hand_made_volumes() {
+    for mode in ["WaitForFirstConsumer", "Immediate"] {
+        let mut world = World::new();
+        let provisioner = "kubernetes.io/no-provisioner";
+        world.create(
+            &STORAGE_CLASSES,
+            json!({"metadata": {"name": "local"}, "provisioner": provisioner, "volumeBindingMode": mode}),
+        );
+        world.create(&PERSISTENT_VOLUMES, hand_made_volume("small", "512Mi", "node-1"));
+        world.create(&PERSISTENT_VOLUMES, hand_made_volume("fitting", "2Gi", "node-2"));
+        for name in ["first", "second"] {
+            let mut local = claim(name);
+            local["spec"]["storageClassName"] = "local".into();
+            world.create(&PERSISTENT_VOLUME_CLAIMS, local);
+            world.create(&PODS, user(name, name));
+            world.run_seconds(30);
+        }
+        assert!(world.ready("first") && !world.ready("second"), "{mode}");
+        assert_eq!(world.get(&PODS, "first").text("/spec/nodeName"), "node-2");
+        assert_eq!(world.names(&PERSISTENT_VOLUMES), ["fitting", "small"]);
+
+        world.create(&PERSISTENT_VOLUMES, hand_made_volume("later", "1Gi", "node-3"));
+        world.until("it is ready", |world| world.ready("second"));
+        let bound = world.get(&PERSISTENT_VOLUME_CLAIMS, "second");
+        assert_eq!(bound.text("/spec/volumeName"), "later");
+    }
 }

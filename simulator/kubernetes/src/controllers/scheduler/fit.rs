@@ -17,7 +17,12 @@ use crate::{
         effective_pod_resources, quantity,
         resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
-    controllers::{client::ControllerClient, object::Meta, pods},
+    controllers::{
+        client::ControllerClient,
+        object::Meta,
+        pods,
+        volumes::binding::{NO_PROVISIONER, matching_volumes},
+    },
 };
 
 /// The reason a node cannot run a pod. Displays as the message of the Kubernetes 1.34 scheduler.
@@ -87,8 +92,31 @@ impl<'a> ScheduledPods<'a> {
 }
 
 pub(super) struct PodVolumeClaims {
-    pub(super) unbound: Vec<Arc<Value>>,
+    /// Each unbound PVC, with the existing volumes that it could bind.
+    unbound: Vec<(Arc<Value>, Vec<Arc<Value>>)>,
     bound: Vec<Arc<Value>>,
+}
+
+/// An unbound PVC, and the existing volume that it gets. Without one, a volume must be provisioned.
+pub(super) type VolumeChoice = (Arc<Value>, Option<Arc<Value>>);
+
+impl PodVolumeClaims {
+    pub(super) fn choose_volumes(&self, node: &Value) -> Vec<VolumeChoice> {
+        let mut choices: Vec<VolumeChoice> = Vec::new();
+        for (claim, volumes) in &self.unbound {
+            let is_taken =
+                |volume: &Arc<Value>| choices.iter().any(|it| it.1.as_ref() == Some(volume));
+            let volume = volumes.iter().find(|it| is_attachable(it, node) && !is_taken(it));
+            let is_provisioning = claim.annotation(SELECTED_NODE_ANNOTATION).is_some();
+            choices.push((Arc::clone(claim), volume.filter(|_| !is_provisioning).cloned()));
+        }
+        choices
+    }
+}
+
+fn is_attachable(volume: &Value, node: &Value) -> bool {
+    let required = &volume["spec"]["nodeAffinity"]["required"];
+    required.is_null() || affinity::matches_any_term(required, node)
 }
 
 /// Looks up the PVCs of a pod. An error says why the pod cannot be scheduled on any node.
@@ -114,7 +142,8 @@ pub(super) fn look_up_pod_pvcs(
         if is_bound {
             bound.push(claim);
         } else if uses_delayed_binding(cluster, &claim) {
-            unbound.push(claim);
+            let volumes = matching_volumes(cluster, &claim);
+            unbound.push((claim, volumes));
         } else {
             return Err("pod has unbound immediate PersistentVolumeClaims".to_owned());
         }
@@ -172,24 +201,23 @@ pub(super) fn run_filters(
 fn can_attach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolumeClaims) -> bool {
     claims.bound.iter().all(|claim| {
         let volume = cluster.get(&PERSISTENT_VOLUMES, "", claim.text("/spec/volumeName"));
-        volume.is_none_or(|volume| {
-            let required = &volume["spec"]["nodeAffinity"]["required"];
-            required.is_null() || affinity::matches_any_term(required, node)
-        })
+        volume.is_none_or(|volume| is_attachable(&volume, node))
     })
 }
 
-/// Whether the pod's unbound PVCs can be provisioned for `node`. Each PVC's `selected-node` annotation must be absent
+/// Whether the PVCs that get no existing volume can be provisioned for `node`. Each PVC's `selected-node` annotation must be absent
 /// or name this node, and its StorageClass must allow the node's topology.
 fn can_provision_volumes(
     cluster: &ControllerClient,
     node: &Value,
     claims: &PodVolumeClaims,
 ) -> bool {
-    claims.unbound.iter().all(|claim| {
+    claims.choose_volumes(node).iter().filter(|it| it.1.is_none()).all(|(claim, _)| {
         let class = cluster.get(&STORAGE_CLASSES, "", claim.text("/spec/storageClassName"));
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())
-            && class.is_none_or(|class| is_in_allowed_topology(&class, node))
+            && class.is_none_or(|it| {
+                it["provisioner"] != NO_PROVISIONER && is_in_allowed_topology(&it, node)
+            })
     })
 }
 

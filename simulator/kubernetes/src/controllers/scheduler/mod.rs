@@ -17,13 +17,14 @@ use serde_json::{Value, json};
 pub(super) use self::affinity::matches_node_affinity;
 use self::{
     affinity::PodWithNode,
-    fit::{NodeFilterFailure, ScheduledPods},
+    fit::{NodeFilterFailure, ScheduledPods, VolumeChoice},
 };
 use super::{
     client::{ApiResult, ControllerClient},
     object::{Meta, ObjectKey, with_conditions},
     pods,
     queue::{Controller, Requeue},
+    volumes::binding::bind_claim_to_volume,
 };
 use crate::api::{
     ApiServer, ObjectChange,
@@ -118,7 +119,7 @@ fn unscheduled_pods(api: &ApiServer) -> Vec<ObjectKey> {
 
 struct SchedulingDecision {
     node: String,
-    unbound: Vec<Arc<Value>>,
+    unbound: Vec<VolumeChoice>,
 }
 
 fn choose_node(
@@ -153,7 +154,7 @@ fn choose_node(
         reasons.sort();
         return Err(refused(&reasons.join(", ")));
     };
-    Ok(SchedulingDecision { node: node.name().to_owned(), unbound: claims.unbound })
+    Ok(SchedulingDecision { node: node.name().to_owned(), unbound: claims.choose_volumes(node) })
 }
 
 /// Returns every unfinished pod that is assigned to a node, with that node. The pod given as `except` is left out. An
@@ -184,18 +185,23 @@ fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<Str
     })
 }
 
-/// Binds the pod to the chosen node, if all of the pod's PVCs are bound. Otherwise sets the `selected-node` annotation
+/// Binds the chosen existing volumes, and then the pod if all of its PVCs are bound. Otherwise sets the `selected-node` annotation
 /// on the unbound PVCs, which starts their provisioning.
 fn bind_pod_or_select_pvc_node(
     cluster: &mut ControllerClient,
     pod: &Value,
     choice: &SchedulingDecision,
 ) -> ApiResult<Requeue> {
-    if choice.unbound.is_empty() {
+    for (claim, volume) in &choice.unbound {
+        if let Some(volume) = volume {
+            bind_claim_to_volume(cluster, claim, volume)?;
+        }
+    }
+    if choice.unbound.iter().all(|(_, volume)| volume.is_some()) {
         bind_pod(cluster, pod, &choice.node)?;
         return Ok(Requeue::No);
     }
-    for claim in &choice.unbound {
+    for (claim, _) in choice.unbound.iter().filter(|(_, volume)| volume.is_none()) {
         if claim.annotation(SELECTED_NODE_ANNOTATION) != Some(&choice.node) {
             let mut marked = (**claim).clone();
             marked["metadata"]["annotations"][SELECTED_NODE_ANNOTATION] =

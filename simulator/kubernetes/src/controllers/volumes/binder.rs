@@ -1,6 +1,6 @@
 //! Provisions, binds, expands and reclaims PersistentVolumes.
 //!
-//! Invariants: each PVC gets one volume, named after the PVC's UID.
+//! Invariants: each PVC gets one volume. A provisioned one is named after the PVC's UID.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,9 +8,12 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use super::binding::{
+    NO_PROVISIONER, bind_claim_to_volume, claim_ref, is_reserved_for, matching_volumes,
+};
 use crate::{
     api::{
-        ApiServer, ObjectChange, quantity,
+        ApiServer, ObjectChange,
         resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
     control_plane::volume_node_affinity,
@@ -70,9 +73,7 @@ impl Controller for VolumeBinder {
     fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         if change.is_for_resource(&STORAGE_CLASSES) {
-            let claims = api.list(&PERSISTENT_VOLUME_CLAIMS, None);
-            let unbound = claims.iter().filter(|it| it.text("/spec/volumeName").is_empty());
-            return unbound.map(|it| ObjectKey::from_object(it)).collect();
+            return unbound_claims(api);
         }
         if change.is_for_resource(&PERSISTENT_VOLUMES) {
             if change.deleted && object.text("/spec/persistentVolumeReclaimPolicy") == "Delete" {
@@ -80,6 +81,9 @@ impl Controller for VolumeBinder {
             }
             let mut keys = vec![ObjectKey::from_object(object)];
             keys.extend(key_of_bound_pvc(object));
+            if object["spec"]["claimRef"].is_null() {
+                keys.extend(unbound_claims(api));
+            }
             return keys;
         }
         if !change.is_for_resource(&PERSISTENT_VOLUME_CLAIMS) {
@@ -111,7 +115,10 @@ impl Controller for VolumeBinder {
             if claim.is_terminating() {
                 return Ok(Requeue::No);
             }
-            return self.provision_volume(cluster, &claim);
+            return match volume_to_bind_now(cluster, &claim) {
+                Some(volume) => bind_claim_to_volume(cluster, &claim, &volume),
+                None => self.provision_volume(cluster, &claim),
+            };
         }
         match cluster.get(&PERSISTENT_VOLUMES, "", volume) {
             Some(volume) => bind_claim_to_volume(cluster, &claim, &volume),
@@ -140,6 +147,11 @@ impl VolumeBinder {
         if waits && claim.annotation(SELECTED_NODE_ANNOTATION).is_none() {
             let message = "waiting for first consumer to be created before binding";
             cluster.record_event(claim, "WaitForFirstConsumer", message);
+            return Ok(Requeue::No);
+        }
+        if class["provisioner"] == NO_PROVISIONER {
+            let message = "no volume plugin matched name: kubernetes.io/no-provisioner";
+            cluster.record_warning(claim, "ProvisioningFailed", message);
             return Ok(Requeue::No);
         }
         let selected = claim.annotation(SELECTED_NODE_ANNOTATION);
@@ -198,6 +210,19 @@ impl VolumeBinder {
     }
 }
 
+fn unbound_claims(api: &ApiServer) -> Vec<ObjectKey> {
+    let claims = api.list(&PERSISTENT_VOLUME_CLAIMS, None);
+    let unbound = claims.iter().filter(|it| it.text("/spec/volumeName").is_empty());
+    unbound.map(|it| ObjectKey::from_object(it)).collect()
+}
+
+/// With `WaitForFirstConsumer`, the scheduler chooses among the volumes that are not reserved.
+fn volume_to_bind_now(cluster: &ControllerClient, claim: &Value) -> Option<Arc<Value>> {
+    let class = cluster.get(&STORAGE_CLASSES, "", storage_class_name(claim));
+    let waits = class.is_some_and(|it| it["volumeBindingMode"] == "WaitForFirstConsumer");
+    matching_volumes(cluster, claim).into_iter().find(|it| !waits || is_reserved_for(it, claim))
+}
+
 /// Removes the selected-node annotation of a PVC whose node is gone, so the scheduler picks another.
 fn clear_selected_node(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<Requeue> {
     let mut free = claim.clone();
@@ -241,71 +266,9 @@ fn new_volume(name: &str, claim: &Value, class: &Value) -> Value {
     })
 }
 
-fn claim_ref(claim: &Value) -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": claim.namespace(),
-        "name": claim.name(), "uid": claim.uid(),
-    })
-}
-
 fn key_of_bound_pvc(volume: &Value) -> Option<ObjectKey> {
     let reference = volume["spec"]["claimRef"].as_object()?;
     Some(ObjectKey::new(reference.get("namespace")?.as_str()?, reference.get("name")?.as_str()?))
-}
-
-/// Binds a PVC to a volume, expands the volume if requested, and updates both statuses.
-fn bind_claim_to_volume(
-    cluster: &mut ControllerClient,
-    claim: &Value,
-    volume: &Value,
-) -> ApiResult<Requeue> {
-    let owner = volume.text("/spec/claimRef/uid");
-    if !owner.is_empty() && owner != claim.uid() {
-        let message = format!("volume {:?} already bound to a different claim.", volume.name());
-        cluster.record_warning(claim, "FailedBinding", &message);
-        return Ok(Requeue::No);
-    }
-    let mut volume = volume.clone();
-    if owner.is_empty() {
-        volume["spec"]["claimRef"] = claim_ref(claim);
-        volume = (*cluster.update(&PERSISTENT_VOLUMES, volume)?).clone();
-    }
-    let mut bound = claim.clone();
-    let requested = claim["spec"]["resources"]["requests"]["storage"].clone();
-    let grown = parse_quantity(&requested) > parse_quantity(&volume["spec"]["capacity"]["storage"]);
-    if grown && class_allows_expansion(cluster, claim) {
-        volume["spec"]["capacity"]["storage"] = requested;
-        volume = (*cluster.update(&PERSISTENT_VOLUMES, volume)?).clone();
-    }
-    if volume.text("/status/phase") != "Bound" {
-        volume["status"]["phase"] = "Bound".into();
-        volume = (*cluster.update_status(&PERSISTENT_VOLUMES, volume)?).clone();
-    }
-    if claim.text("/spec/volumeName").is_empty() {
-        bound["spec"]["volumeName"] = volume.name().into();
-        let annotations = ensure_object_at(&mut bound, &["metadata", "annotations"]);
-        annotations.insert("pv.kubernetes.io/bind-completed".into(), "yes".into());
-        annotations.insert("pv.kubernetes.io/bound-by-controller".into(), "yes".into());
-        bound = (*cluster.update(&PERSISTENT_VOLUME_CLAIMS, bound)?).clone();
-    }
-    let status = json!({
-        "phase": "Bound", "accessModes": volume["spec"]["accessModes"],
-        "capacity": volume["spec"]["capacity"],
-    });
-    if bound["status"] != status {
-        bound["status"] = status;
-        cluster.update_status(&PERSISTENT_VOLUME_CLAIMS, bound)?;
-    }
-    Ok(Requeue::No)
-}
-
-fn parse_quantity(quantity_text: &Value) -> i128 {
-    quantity_text.as_str().and_then(quantity::parse_quantity_as_nanos).unwrap_or(0)
-}
-
-fn class_allows_expansion(cluster: &ControllerClient, claim: &Value) -> bool {
-    let class = cluster.get(&STORAGE_CLASSES, "", storage_class_name(claim));
-    class.is_some_and(|class| class["allowVolumeExpansion"] == true)
 }
 
 fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<Requeue> {

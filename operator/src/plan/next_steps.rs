@@ -1,0 +1,178 @@
+//! The steps with which the user can end each wait of the planner. A wait without steps ends by itself.
+
+use serde_json::{Value, json};
+
+use super::{
+    ClusterWithKnownMembers, Plan, Waiting,
+    membership::{corruption, data_loss::is_volume_unmountable},
+    pending_approvals::pending_approvals,
+};
+use crate::{
+    api::{
+        FENCED_ANNOTATION, Need, NextStep, PendingApproval, StepAction,
+        StepLoss::{AllData, Nothing, OneCopy, RecentWrites},
+        version::EtcdVersion,
+    },
+    cluster::identity::{
+        MAINTENANCE_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
+        START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
+    },
+    observe::{DeletedClusterWithRetainedPvcs, Observed, VolumeReachability},
+    validate::Desired,
+};
+
+/// Returns the steps for the wait of `plan`, and for a rejected spec that a more urgent wait hides.
+pub(crate) fn steps_for_plan(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<NextStep> {
+    let mut steps = Vec::new();
+    if let Some(waiting) = &plan.waiting {
+        let found = steps_from_plan(plan, waiting).into_iter();
+        let found = found.chain(steps_for_wait(desired, observed, waiting));
+        steps.extend(found.map(|it| it.for_reason(waiting.reason())));
+    }
+    let hidden = Waiting::for_unappliable_spec(desired, observed);
+    if let Some(hidden) = hidden.filter(|it| plan.waiting.as_ref() != Some(it)) {
+        let found = steps_for_wait(desired, observed, &hidden).into_iter();
+        steps.extend(found.map(|it| it.for_reason(hidden.reason())));
+    }
+    steps
+}
+
+fn steps_from_plan(plan: &Plan, waiting: &Waiting) -> Vec<NextStep> {
+    match waiting {
+        // These can replace the wait that the options and approvals belong to.
+        Waiting::RestorePending { .. } | Waiting::KubernetesRefuses { .. } => Vec::new(),
+        Waiting::EarlierCluster { .. } => Vec::new(),
+        _ if !plan.options.is_empty() => plan.options.clone(),
+        _ => pending_approvals(plan).into_iter().map(step_for_approval).collect(),
+    }
+}
+
+fn step_for_approval(PendingApproval { annotation, value, .. }: PendingApproval) -> NextStep {
+    let (goal, loses) = match annotation.as_str() {
+        MAINTENANCE_ANNOTATION => ("start the maintenance now", Nothing),
+        REMOVE_MEMBERS_ANNOTATION => ("remove the external members", RecentWrites),
+        _ => ("repeat the restore", RecentWrites),
+    };
+    NextStep::new(goal, loses, [StepAction::Annotate { key: annotation, value }])
+}
+
+fn edit(goal: impl Into<String>, patch: &Value) -> NextStep {
+    NextStep::harmless(goal, StepAction::patch_spec(patch))
+}
+
+fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> Vec<NextStep> {
+    let one = |goal: &str, action| vec![NextStep::harmless(goal, action)];
+    match waiting {
+        Waiting::FirstMembers { .. } => steps_for_unmountable_seed_volumes(desired, observed),
+        Waiting::Restoring { fault: true, .. } => steps_for_failing_restore(desired, observed),
+        Waiting::RestorePending { fault: true, .. } => vec![step_to_cancel_restore()],
+        Waiting::VersionRefused(error) => vec![step_to_run(error.next_possible_version())],
+        Waiting::SpecRefused { .. } => vec![step_to_correct_spec()],
+        Waiting::VolumeShrinkRefused { has, .. } => {
+            vec![edit("keep the size of the volumes", &json!({"storage": {"size": has}}))]
+        }
+        Waiting::StorageClassRefused { has, .. } => {
+            vec![edit("keep the StorageClass", &json!({"storage": {"storageClassName": has}}))]
+        }
+        Waiting::NoRoomForSpare { .. } => one("make room for a spare member", Need::Node.action()),
+        Waiting::Misplaced { member, id, .. } => vec![
+            NextStep::harmless("keep the failure tolerance", Need::Node.action_for(member)),
+            NextStep::harmless(
+                "accept the placement",
+                StepAction::etcdctl(&["member", "promote", &format!("{id:x}")]),
+            ),
+        ],
+        Waiting::Fenced { .. } | Waiting::NotFenced { .. } => {
+            one("run all members", StepAction::remove_annotation(FENCED_ANNOTATION))
+        }
+        Waiting::JoinRefused { .. } => steps_for_refused_join(desired, observed),
+        Waiting::OthersTooFew { ours, .. } => {
+            vec![edit("keep the operator's members", &json!({"size": ours}))]
+        }
+        Waiting::EarlierCluster { earlier, .. } => steps_for_leftover_pvcs(desired, earlier),
+        Waiting::VolumesNotTaken { .. } if observed.awaits_restored_pvcs => {
+            vec![step_to_start_empty(&desired.identity.uid)]
+        }
+        Waiting::LoginRequired => {
+            one("let the operator manage the cluster", StepAction::etcdctl(&["auth", "disable"]))
+        }
+        Waiting::KubernetesRefuses { .. } => one("allow the request", Need::Admission.action()),
+        Waiting::DataDiffers { .. } => {
+            let members = observed.membership.members().unwrap_or_default();
+            let cluster = ClusterWithKnownMembers::from_membership(desired, observed, members);
+            let replace = cluster.as_ref().and_then(corruption::step_to_replace_outvoted_member);
+            vec![replace.unwrap_or_else(step_to_restore_trusted_copy)]
+        }
+        _ => Vec::new(),
+    }
+}
+
+pub(crate) fn step_to_correct_spec() -> NextStep {
+    NextStep::harmless("apply a spec that the operator accepts", Need::ValidSpec.action())
+}
+
+pub(crate) fn step_to_cancel_restore() -> NextStep {
+    NextStep::harmless("withdraw the restore", StepAction::remove_annotation(RESTORE_ANNOTATION))
+}
+
+pub(crate) fn step_to_restore_trusted_copy() -> NextStep {
+    let goal = "continue with the member whose data you trust";
+    NextStep::new(goal, RecentWrites, [Need::RestoredCopy.action()])
+}
+
+pub(crate) fn step_to_run(version: EtcdVersion) -> NextStep {
+    edit(format!("run etcd {version}"), &json!({"version": version.to_string()}))
+}
+
+fn step_to_start_empty(uid: &str) -> NextStep {
+    let approval = StepAction::annotate(START_EMPTY_ANNOTATION, uid);
+    NextStep::new("start without the old data, and keep its PVCs", AllData, [approval])
+}
+
+fn step_to_drop_bootstrap() -> NextStep {
+    NextStep::new("start empty", AllData, [StepAction::patch_spec(&json!({"bootstrap": null}))])
+}
+
+fn steps_for_leftover_pvcs(
+    desired: &Desired,
+    DeletedClusterWithRetainedPvcs { uid, claims }: &DeletedClusterWithRetainedPvcs,
+) -> Vec<NextStep> {
+    let is_too_small = u32::try_from(claims.len()).is_ok_and(|it| it > desired.size);
+    let resize = is_too_small.then(|| StepAction::patch_spec(&json!({"size": claims.len()})));
+    let adopt = resize.into_iter().chain([StepAction::annotate(USE_VOLUMES_ANNOTATION, uid)]);
+    vec![NextStep::new("start with the old data", Nothing, adopt), step_to_start_empty(uid)]
+}
+
+fn steps_for_unmountable_seed_volumes(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
+    let stuck = observed.seeds.iter().find(|(ordinal, seed)| {
+        let claim = observed.claims.get(ordinal).filter(|it| it.bound && !it.terminating);
+        claim.is_some() && !seed.pod.terminating && is_volume_unmountable(&seed.pod, claim)
+    });
+    let deletion = |ordinal| StepAction::delete("pvc", desired.identity.pvc_name(ordinal));
+    Vec::from_iter(stuck.map(|(it, _)| NextStep::harmless("use a new volume", deletion(*it))))
+}
+
+fn steps_for_failing_restore(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
+    if observed.status.cluster_id.is_none() {
+        return vec![step_to_drop_bootstrap()];
+    }
+    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
+    let new_volume = claim.filter(|it| it.home == VolumeReachability::Gone).map(|_| {
+        let deletion = StepAction::delete("pvc", desired.identity.pvc_name(0));
+        NextStep::new("restore onto a new volume, if the old one is lost", OneCopy, [deletion])
+    });
+    new_volume.into_iter().chain([step_to_cancel_restore()]).collect()
+}
+
+fn steps_for_refused_join(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
+    let Some(host) = &observed.external_members.host else { return Vec::new() };
+    let members = || host.found.iter().flat_map(|it| it.says.values().flatten());
+    let mut versions = members().filter_map(|it| it.report.version.parse::<EtcdVersion>().ok());
+    let ours = desired.version;
+    let other = versions.find(|it| it.is_later_minor_than(ours) || ours.is_later_minor_than(*it));
+    let metrics = members().any(|it| !it.serves_metrics).then(|| {
+        NextStep::harmless("let the operator check new members", Need::MetricsAccess.action())
+    });
+    let give_up = observed.status.cluster_id.is_none().then(step_to_drop_bootstrap);
+    [other.map(step_to_run), metrics, give_up].into_iter().flatten().collect()
+}

@@ -1,0 +1,152 @@
+//! Computes `status.nextSteps` and `status.deadline`.
+//!
+//! Invariant: a cluster that is not Ready has a step or a deadline, and never both.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde_json::json;
+
+use super::conditions::MEMBER_START_TIMEOUT;
+use crate::{
+    api::{
+        AVAILABLE, CERTIFICATES_VALID, DEGRADED, EtcdClusterStatus, Need, NextStep,
+        PAUSED_ANNOTATION, PROGRESSING, READY, REASON_RESTORE_REJECTED, StepAction, StepLoss,
+    },
+    cluster::defaults::required_volume_bytes,
+    execute::{ActionDeferralReason, ActionOutcome},
+    k8s::quantity,
+    observe::{Observed, PodView},
+    plan::{self, Plan, next_steps},
+    resources::seed_pod::seed_pod_name,
+    validate::Desired,
+};
+
+/// Covers a pod eviction, the kubelet's longest back-off and the learner timeout, which take five minutes each.
+const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(20);
+
+/// Returns the steps for the problems that `conditions` report.
+pub(super) fn find_steps(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    outcome: &ActionOutcome,
+    conditions: &[Condition],
+    now: Timestamp,
+) -> Vec<NextStep> {
+    if desired.deleting {
+        return Vec::new();
+    }
+    let mut steps = next_steps::steps_for_plan(desired, observed, plan);
+    steps.extend(step_for_deferred_action(observed, outcome));
+    for condition in conditions {
+        let found = steps_for_condition(desired, observed, condition).into_iter();
+        let is_new = steps.iter().all(|it| it.reason != condition.reason);
+        steps.extend(found.filter(|_| is_new).map(|it| it.for_reason(&condition.reason)));
+    }
+    let progressing = conditions.iter().find(|it| it.type_ == PROGRESSING && it.status == "True");
+    if let Some(Condition { reason, .. }) = progressing {
+        let found = steps_for_failing_upgrade_backup(observed).into_iter();
+        let found = found.chain(step_for_unschedulable_pod(desired, observed, now));
+        steps.extend(found.map(|it| it.for_reason(reason)));
+    }
+    steps
+}
+
+/// Gives a status that is not Ready and has no step a deadline, or a last step if that deadline has passed.
+pub(super) fn with_deadline(mut status: EtcdClusterStatus, now: Timestamp) -> EtcdClusterStatus {
+    let ready = status.conditions.iter().find(|it| it.type_ == READY && it.status != "True");
+    status.deadline = None;
+    if let Some(ready) = ready.filter(|_| status.next_steps.is_empty()) {
+        let deadline = ready.last_transition_time.0.checked_add(READY_TIMEOUT).unwrap_or(now);
+        if now < deadline {
+            status.deadline = Some(Time(deadline));
+        } else {
+            let goal = "find out why the cluster is still not Ready";
+            let step = NextStep::harmless(goal, Need::Diagnosis.action());
+            status.next_steps.push(step.for_reason(&ready.reason));
+        }
+    }
+    status
+}
+
+fn step_for_deferred_action(observed: &Observed, outcome: &ActionOutcome) -> Option<NextStep> {
+    let refused = observed.refused_expansion.clone().map(ActionDeferralReason::VolumeNotGrown);
+    let why = match outcome {
+        ActionOutcome::NotNow { why, .. } if refused.is_none() => why,
+        _ => refused.as_ref()?,
+    };
+    let step = match why {
+        ActionDeferralReason::Unproven { claim, pod, .. } => NextStep::new(
+            format!("replace {pod}, if its volume is permanently lost"),
+            StepLoss::OneCopy,
+            [StepAction::delete("pvc", claim), StepAction::delete("pod", pod)],
+        ),
+        ActionDeferralReason::NodeClosed(node) => {
+            NextStep::harmless("let the pod restart", Need::UncordonedNode.action_for(node))
+        }
+        ActionDeferralReason::VolumeNotGrown(_) => {
+            let patch = json!({"storage": {"size": plan::largest_volume_size(observed)?}});
+            NextStep::harmless("keep the size of the volumes", StepAction::patch_spec(&patch))
+        }
+        _ => return None,
+    };
+    Some(step.for_reason(why.label()))
+}
+
+fn steps_for_condition(
+    desired: &Desired,
+    observed: &Observed,
+    Condition { type_, reason, .. }: &Condition,
+) -> Vec<NextStep> {
+    match (type_.as_str(), reason.as_str()) {
+        (AVAILABLE, "NoSpace") => steps_for_full_database(desired, observed),
+        (PROGRESSING, "Paused") => {
+            let resume = StepAction::remove_annotation(PAUSED_ANNOTATION);
+            vec![NextStep::harmless("resume the cluster", resume)]
+        }
+        (DEGRADED, "DataCorrupt") => vec![next_steps::step_to_restore_trusted_copy()],
+        (DEGRADED | READY, REASON_RESTORE_REJECTED) => vec![next_steps::step_to_cancel_restore()],
+        (CERTIFICATES_VALID, "Refused") => vec![next_steps::step_to_correct_spec()],
+        _ => Vec::new(),
+    }
+}
+
+fn steps_for_full_database(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
+    let quota = plan::enforced_quota_bytes(desired, observed).saturating_mul(2);
+    let mut patch = json!({"options": {"quotaBackendBytes": quota}});
+    let needed = required_volume_bytes(quota);
+    if quantity::parse_as_whole_units(&desired.storage_size).is_some_and(|it| it < needed) {
+        patch["storage"] = json!({"size": format!("{}Gi", (needed + (1 << 30) - 1) >> 30)});
+    }
+    let raise = NextStep::harmless("allow more data", StepAction::patch_spec(&patch));
+    let free = NextStep::harmless("free space", Need::FreeSpace.action());
+    let is_raised = desired.options.effective_quota_bytes() >= quota;
+    if is_raised { vec![free] } else { vec![raise, free] }
+}
+
+fn steps_for_failing_upgrade_backup(observed: &Observed) -> Vec<NextStep> {
+    let backups = observed.backups.as_ref().filter(|it| it.before_upgrade.is_some());
+    if backups.and_then(|it| it.latest.as_ref()?.failing.as_ref()).is_none() {
+        return Vec::new();
+    }
+    let repair = NextStep::harmless("complete the backup", Need::BackupStore.action());
+    let running = observed.status.version.as_ref().and_then(|it| it.parse().ok());
+    [repair].into_iter().chain(running.map(next_steps::step_to_run)).collect()
+}
+
+fn step_for_unschedulable_pod(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<NextStep> {
+    let is_stuck = |pod: &PodView| {
+        pod.is_unschedulable()
+            && pod.created.is_some_and(|it| now.duration_since(it) >= MEMBER_START_TIMEOUT)
+    };
+    let identity = &desired.identity;
+    let member = observed.pods.iter().find(|(_, pod)| is_stuck(pod));
+    let seed = || observed.seeds.iter().find(|(_, seed)| is_stuck(&seed.pod));
+    let pod = member.map(|(ordinal, _)| identity.member_name(*ordinal));
+    let pod = pod.or_else(|| seed().map(|(ordinal, _)| seed_pod_name(identity, *ordinal)))?;
+    Some(NextStep::harmless(format!("schedule pod {pod}"), Need::Node.action_for(pod)))
+}

@@ -1,0 +1,240 @@
+//! Decides from the harness's own facts whether a step in `status.nextSteps` is needed, and whether it loses more than
+//! necessary. The simulated user declines any other step, so the operator cannot excuse itself by asking for help.
+
+use chaos::{Violation, observation::ObservedPod};
+use operator::{
+    api::{Need, NextStep, StepAction, StepLoss},
+    cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION},
+};
+use serde_json::Value;
+
+use super::{
+    evidence::{ClusterEvidence, has_completed_backup},
+    state::parse_major_minor,
+};
+use crate::{
+    checks::room::Room,
+    inputs::{INPUT_TABLE, SpecValidity},
+};
+
+const NECESSARY_LOSS_INVARIANT: &str =
+    "the status advises a loss of writes only if it is necessary";
+
+/// Why the user declines a step. It completes "The user declined to ..., because".
+type Objection = &'static str;
+
+fn unless(is_needed: bool, objection: Objection) -> Option<Objection> {
+    (!is_needed).then_some(objection)
+}
+
+impl ClusterEvidence<'_> {
+    pub(crate) fn find_objection(&self, step: &NextStep) -> Option<Objection> {
+        let of_loss = (step.loses == StepLoss::AllData).then(|| self.why_not_start_empty(step));
+        let mut actions = step.actions.iter();
+        of_loss.flatten().or_else(|| actions.find_map(|it| self.objection_to_action(step, it)))
+    }
+
+    /// Returns a violation if `step` gives up writes because quorum cannot return, although it can.
+    pub(crate) fn check_loss_is_necessary(&self, step: &NextStep) -> Option<Violation> {
+        let is_final = step.reason == "QuorumLost" && step.loses >= StepLoss::RecentWrites;
+        (is_final && self.has_intact_majority()).then(|| Violation {
+            invariant: NECESSARY_LOSS_INVARIANT,
+            at: self.observed.at,
+            evidence: format!(
+                "the status calls quorum permanently lost, although the volumes of a majority are \
+                 intact. It advises to {}",
+                step.goal
+            ),
+        })
+    }
+
+    /// Returns the answering member with the newest intact data, preferring the one in pod `advised`.
+    pub(crate) fn best_copy(&self, advised: Option<&str>) -> Option<&ObservedPod> {
+        let intact = self.observed.all_pods().filter(|it| !(self.has_bit_flip)(it));
+        let rank =
+            |pod: &ObservedPod| Some((Some(&*pod.name) == advised, pod.member.as_ref()?.revision));
+        intact.filter(|it| it.member.is_some()).max_by_key(|it| rank(it))
+    }
+
+    fn objection_to_action(&self, step: &NextStep, action: &StepAction) -> Option<Objection> {
+        match action {
+            StepAction::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION => unless(
+                !self.observed.external_pods.is_empty(),
+                "a repair must not wait for the maintenance window",
+            ),
+            StepAction::Annotate { key, .. } if key == RESTORE_ANNOTATION => {
+                unless(!self.oracles.has_given_up_on_backups, "a restore has already failed")
+            }
+            StepAction::RemoveAnnotation { key } if key == RESTORE_ANNOTATION => unless(
+                step.reason != "Restoring" || self.may_restore_fail(),
+                "the backup can be restored",
+            ),
+            StepAction::PatchSpec { patch } => self.objection_to_patch(step, patch),
+            StepAction::Provide { need, .. } => self.objection_to_need(step, *need),
+            StepAction::Etcdctl { .. } if step.reason == "MemberMisplaced" => {
+                self.objection_to_new_node(step)
+            }
+            StepAction::Etcdctl { .. } => {
+                unless(!self.requires_client_certificates(), "the operator can log in")
+            }
+            _ => None,
+        }
+    }
+
+    fn objection_to_patch(&self, step: &NextStep, patch: &str) -> Option<Objection> {
+        let patch: Value = serde_json::from_str(patch).unwrap_or_default();
+        patch.get("version")?;
+        let wanted = parse_major_minor(&self.resource.version);
+        let mut running = self.observed.member_statuses().map(|it| parse_major_minor(&it.version));
+        match step.reason.as_str() {
+            "EarlierClusterKept" => None,
+            "UpgradePathRefused" | "DowngradeRefused" | "JoinRefused" => unless(
+                running.any(|it| it != wanted) || self.is_spec_questionable(),
+                "the members run the minor version of the spec",
+            ),
+            _ => unless(
+                !INPUT_TABLE.has_simulated_backup_store(&self.oracles.object["spec"]),
+                "the backup store works",
+            ),
+        }
+    }
+
+    fn objection_to_need(&self, step: &NextStep, need: Need) -> Option<Objection> {
+        match need {
+            Need::Node => self.objection_to_new_node(step),
+            Need::MetricsAccess => unless(self.has_mesh, "nothing blocks the metrics"),
+            Need::ValidSpec => unless(
+                step.reason != "InvalidSpec" || self.is_spec_questionable(),
+                "the spec is valid",
+            ),
+            Need::BackupName => unless(has_completed_backup(self.observed), "there is no backup"),
+            Need::StoppedExternalMembers => {
+                unless(!self.observed.external_pods.is_empty(), "no external member is running")
+            }
+            Need::RestoredCopy if step.reason == "DataCorrupt" => {
+                unless(self.is_corruption_inconclusive(), "a majority shows which data is correct")
+            }
+            Need::RestoredCopy => self.objection_to_restoring_copy(step),
+            Need::FreeSpace | Need::NewCluster => None,
+            // The scenario controls these with its own lines.
+            Need::UncordonedNode | Need::RunningMember | Need::Admission | Need::BackupStore => {
+                Some("the scenario does not provide that")
+            }
+            Need::Diagnosis => Some("that names no remedy"),
+        }
+    }
+
+    fn objection_to_new_node(&self, step: &NextStep) -> Option<Objection> {
+        let room = Room::new(self.objects.as_ref()?);
+        let size = self.resource.wanted as usize;
+        let has_old_volume = |pod: &ObservedPod| {
+            let class = self.resource.storage_class.as_ref();
+            pod.volume_going
+                || pod.volume_size != self.resource.volume_size
+                || class.is_some_and(|it| pod.storage_class.as_ref() != Some(it))
+        };
+        let spare = usize::from(self.observed.pods.iter().any(has_old_volume));
+        let recorded = &self.oracles.object["status"]["failureTolerance"];
+        let recorded = ["nodes", "zones"].map(|it| recorded[it].as_u64().unwrap_or(0) as usize);
+        let best = room.best_tolerance(size);
+        let weakens = (0..2).any(|it| best[it] < recorded[it].min(size / 2));
+        unless(
+            !self.has_quorum()
+                || room.total() < size + spare
+                || step.reason == "MemberMisplaced" && weakens,
+            "the cluster has quorum, and the nodes have room for it",
+        )
+    }
+
+    fn objection_to_restoring_copy(&self, step: &NextStep) -> Option<Objection> {
+        if step.reason == "EarlierClusterKept" {
+            return unless(!self.may_earlier_cluster_lack_data(), "those volumes may have no data");
+        }
+        unless(!self.has_intact_majority(), "a majority of the volumes is intact")
+    }
+
+    fn why_not_start_empty(&self, step: &NextStep) -> Option<Objection> {
+        match step.reason.as_str() {
+            "Restoring" => unless(self.may_restore_fail(), "the backup can be restored"),
+            "JoinRefused" => unless(self.is_join_impossible(), "the cluster can be joined"),
+            "EarlierClusterKept" => {
+                unless(self.may_earlier_cluster_lack_data(), "the old volumes have the data")
+            }
+            _ if self.observed.all_pods().any(|it| self.has_etcd_data(it) && !it.volume_going) => {
+                Some("a volume has the data")
+            }
+            _ => {
+                let own = format!("/{}", self.resource.uid);
+                let mut backups = self.observed.backups.iter().filter_map(|it| it.content.as_ref());
+                let has_backup = backups.any(|it| it.cluster.ends_with(&own));
+                unless(!has_backup || self.may_backup_be_unusable(), "a backup has the data")
+            }
+        }
+    }
+
+    fn has_quorum(&self) -> bool {
+        self.observed.member_statuses().any(|it| it.list.as_ref().is_some_and(|it| it.linearizable))
+    }
+
+    fn has_intact_majority(&self) -> bool {
+        let members = self.oracles.object["status"]["members"].as_array().into_iter().flatten();
+        let voters = members.filter(|it| it["learner"] != true);
+        let ids: Vec<u64> =
+            voters.filter_map(|it| u64::from_str_radix(it["id"].as_str()?, 16).ok()).collect();
+        let intact: Vec<u64> =
+            self.observed.pods.iter().flat_map(&self.member_ids_with_intact_volume).collect();
+        ids.iter().filter(|it| intact.contains(it)).count() * 2 > ids.len()
+    }
+
+    fn is_spec_questionable(&self) -> bool {
+        self.oracles.spec.was_spec_pruned_by_old_crd()
+            || INPUT_TABLE.validity_of_spec(&self.oracles.object["spec"]) != SpecValidity::Valid
+    }
+
+    fn may_earlier_cluster_lack_data(&self) -> bool {
+        self.oracles.is_damaged || self.oracles.last_acked_write_sent_at().is_none()
+    }
+
+    /// Whether no clear majority of the voters has the same data, so that only the user can decide which is correct.
+    fn is_corruption_inconclusive(&self) -> bool {
+        let Some(voters) = self.observed.newest_voter_ids() else { return false };
+        let is_voter =
+            |pod: &&ObservedPod| pod.member.as_ref().is_some_and(|it| voters.contains(&it.id));
+        let external = self.observed.external_pods.iter().filter(is_voter).count();
+        let managed = self.observed.pods.iter().filter(is_voter);
+        let corrupt = managed.filter(|pod| (self.has_bit_flip)(pod)).count();
+        let intact = voters.len().saturating_sub(external + corrupt);
+        let (larger, smaller) = (intact.max(corrupt), intact.min(corrupt));
+        !(larger == voters.len() || larger > voters.len() / 2 && smaller == 1)
+    }
+
+    fn may_restore_fail(&self) -> bool {
+        let is_possible = match self.oracles.object["status"]["clusterID"].is_null() {
+            true => self.oracles.is_bootstrap_restore_possible,
+            false => self.oracles.is_in_place_restore_possible,
+        };
+        !is_possible || self.may_backup_be_unusable()
+    }
+
+    pub(crate) fn may_backup_be_unusable(&self) -> bool {
+        self.oracles.has_lost_backup
+            || parse_major_minor(&self.resource.version) < self.oracles.newest_release
+            // The backup may have authentication enabled.
+            || self.has_etcd_user && !self.requires_client_certificates()
+    }
+
+    fn requires_client_certificates(&self) -> bool {
+        let tls = &self.oracles.object["spec"]["tls"];
+        tls.is_object()
+            && tls["mode"].as_str().is_none_or(|mode| mode == "Required")
+            && tls["clientCertificates"] != false
+    }
+
+    fn is_join_impossible(&self) -> bool {
+        let (spec, external) = (&self.oracles.object["spec"], &self.observed.external_pods);
+        let uses_tls = spec["tls"].is_object() && spec["tls"]["mode"] != "Disabled";
+        external.is_empty()
+            || external.iter().any(|it| it.member.is_none())
+            || uses_tls != spec["bootstrap"]["join"]["secretRef"].is_object()
+    }
+}
