@@ -22,7 +22,7 @@ cut: >-
 heal: >-
   for NODE in $NODES; do
   docker exec -e NAMESPACE "$NODE" sh -c
-  'iptables -w -S FORWARD | sed -n "/\bcut-$NAMESPACE\b/s/^-A/-D/p" | xargs -r -L1 iptables -w' ||
+  'iptables -w -S FORWARD | sed -n "/\bcut-$NAMESPACE[^-a-z0-9]/s/^-A/-D/p" | xargs -r -L1 iptables -w' ||
   [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || exit;
   done
 

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "44"
+    etcd.etcd.io/crd-revision: "45"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1852,6 +1852,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              deadline:
+                description: |-
+                  Time by which the operator expects to make the cluster Ready without help. After that, `nextSteps` asks for a
+                  diagnosis, and the operator keeps trying.
+                format: date-time
+                nullable: true
+                type: string
               endpoints:
                 description: URLs that clients connect to.
                 items:
@@ -2010,6 +2017,120 @@ spec:
                   - id
                   - name
                   - role
+                  type: object
+                type: array
+              nextSteps:
+                description: >-
+                  What the user can do about the cluster's problems. A cluster that is not Ready
+                  has a step or a `deadline`.
+                items:
+                  description: >-
+                    One way out of a problem. Steps with the same `reason` are alternatives, and
+                    the recommended one is listed first.
+                  properties:
+                    actions:
+                      default: []
+                      description: What to do, in order. Each action has exactly one field.
+                      items:
+                        description: One action of a step.
+                        oneOf:
+                        - required:
+                          - annotate
+                        - required:
+                          - removeAnnotation
+                        - required:
+                          - patchSpec
+                        - required:
+                          - delete
+                        - required:
+                          - provide
+                        - required:
+                          - etcdctl
+                        properties:
+                          annotate:
+                            description: Set an annotation on the EtcdCluster.
+                            properties:
+                              key:
+                                description: Key of the annotation.
+                                type: string
+                              value:
+                                description: Value of the annotation. If absent, use the current time.
+                                nullable: true
+                                type: string
+                            required:
+                            - key
+                            type: object
+                          delete:
+                            description: Delete an object in the cluster's namespace.
+                            properties:
+                              name:
+                                description: Name of the object.
+                                type: string
+                              resource:
+                                description: "The resource, as kubectl abbreviates it: `pod`, `pvc` or `etcdcluster`."
+                                type: string
+                            required:
+                            - name
+                            - resource
+                            type: object
+                          etcdctl:
+                            description: Run etcdctl against the cluster.
+                            properties:
+                              args:
+                                description: The command's arguments.
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - args
+                            type: object
+                          patchSpec:
+                            description: Edit the spec.
+                            properties:
+                              patch:
+                                description: A JSON merge patch for `spec`.
+                                type: string
+                            required:
+                            - patch
+                            type: object
+                          provide:
+                            description: Provide something that has no single command.
+                            properties:
+                              need:
+                                description: What is needed. The reference of conditions explains each value.
+                                type: string
+                              subject:
+                                description: The pod, member or node that the need is about.
+                                nullable: true
+                                type: string
+                            required:
+                            - need
+                            type: object
+                          removeAnnotation:
+                            description: Remove an annotation from the EtcdCluster.
+                            properties:
+                              key:
+                                description: Key of the annotation.
+                                type: string
+                            required:
+                            - key
+                            type: object
+                        type: object
+                      type: array
+                    goal:
+                      default: ""
+                      description: What the step achieves.
+                      type: string
+                    loses:
+                      default: Nothing
+                      description: |-
+                        The most that the step can lose: Nothing, OneCopy (the data of one member, which others have too), RecentWrites or
+                        AllData.
+                      type: string
+                    reason:
+                      default: ""
+                      description: Reason of the condition that describes the problem.
+                      type: string
                   type: object
                 type: array
               observedGeneration:

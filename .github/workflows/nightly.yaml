@@ -96,7 +96,7 @@ jobs:
               tar xz -C "$RUNNER_TEMP/etcd"
           done
       - name: Run the catalogue
-        run: target/release/scenarios run --all --world process ${{ matrix.versions }} --jobs 4 --quiet --html report/catalogue.html
+        run: target/release/scenarios run --all --world process ${{ matrix.versions }} --allow-untested --jobs 4 --quiet --html report/catalogue.html
       - name: Fuzz
         if: ${{ !cancelled() }}
         env: {SEED: "${{ needs.build.outputs.seed }}"}

@@ -136,10 +136,8 @@ fn saved_scenario_that_passes_is_not_overwritten() {
     fs::write(folder.path().join("found/fuzz-9.scenario"), story).expect("written");
     let (told, code) = fuzz_with_saved_failures(folder.path());
     assert!(told.contains("passes now"), "{told}");
-    assert_eq!(
-        (read_file(folder.path(), "found/fuzz-9.scenario").as_str(), code),
-        (story, Some(0))
-    );
+    assert!(code == Some(2) && told.contains("run found/fuzz-9-2.scenario"), "{told}");
+    assert_eq!(read_file(folder.path(), "found/fuzz-9.scenario"), story);
 }
 
 #[test]
@@ -222,7 +220,7 @@ fn ci_runs_the_regression_tests_and_honours_their_known_failures() {
 fn reports_state_that_nothing_was_tested() {
     let folder = tempfile::tempdir().expect("a folder");
     let (told, code) = run_with_scenario_file(folder.path(), "ci a.scenario --shard 2/2 --for 1ms");
-    assert!(code == Some(2) && told.contains("shard 2/2 has nothing to do"), "{told}");
+    assert!(code == Some(5) && told.contains("shard 2/2 has nothing to do"), "{told}");
     assert!(!read_file(folder.path(), "report/scenarios.xml").contains("<testcase"));
     for file in ["report/summary.md", "report/stories.xml"] {
         assert!(read_file(folder.path(), file).contains("nothing was tested"), "{file}");
@@ -345,14 +343,13 @@ fn a_file_that_is_known_to_fail_and_passes_fails_the_campaign() {
 fn merge_does_not_pass_without_every_shard_or_the_required_coverage() {
     let root = tempfile::tempdir().expect("a folder");
     let root = root.path();
-    // The saved file replaces the only seed, so no scenario is generated.
     write_file(root, "shards/fuzz-1.scenario", WAIT_ONLY_SCENARIO);
     assert_eq!(run_scenarios(root, "merge shards").1, Some(64));
     assert_eq!(run_scenarios(root, "fuzz --seeds 1 --shard 1/2 --out shards").1, Some(0));
     let (text, code) = run_scenarios(root, "merge shards");
     assert!(code == Some(3) && text.contains("shard 2/2 is missing"), "{text}");
     assert!(read_file(root, "merged/junit.xml").contains("failures=\"1\""));
-    assert_eq!(run_scenarios(root, "fuzz --seeds 1 --shard 2/2 --out shards").1, Some(0));
+    assert_eq!(run_scenarios(root, "fuzz --seeds 1 --shard 2/2 --out shards").1, Some(5));
     assert_eq!(run_scenarios(root, "merge shards").1, Some(0));
     for command in ["merge shards", "fuzz --seeds 1 --out shards"] {
         let (text, code) = run_scenarios(root, &format!("{command} --require-coverage"));

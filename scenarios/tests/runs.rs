@@ -87,7 +87,7 @@ fn fault_without_a_target_fails_a_strict_run() {
     assert_eq!(
         run["reason"],
         "the fault `kill a learner` found no target when it was due. No check failed. To accept such \
-         a run, pass --allow-untested"
+         a run, use `scenarios run --allow-untested`"
     );
 }
 

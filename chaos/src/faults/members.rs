@@ -3,7 +3,7 @@
 //! Invariant: each fault is temporary and loses no data that was on disk.
 
 use super::{DEFAULT_FAULT_DEFINITION, FaultDefinition, ready_future};
-use crate::world::{Ability, ActiveFault, DiskFault, NetworkFault, WorldResult};
+use crate::world::{Ability, DiskFault, NetworkFault};
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
@@ -84,7 +84,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "makes each fsync take DELAY longer, as on a throttled or busy volume",
         needs: &[Ability::ImpairDisks],
         probability: 0.25,
-        inject: |it| ready_future(impair_disks(it, DiskFault::SlowBy(it.delay))),
+        inject: |it| ready_future(it.impair_disks(DiskFault::SlowBy(it.delay))),
         ..DEFAULT_FAULT_DEFINITION
     },
     FaultDefinition {
@@ -93,7 +93,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "makes each fsync take 1.2 s, as on an overloaded disk or a volume that is out of \
                 burst credits",
         needs: &[Ability::ImpairDisks],
-        inject: |it| ready_future(impair_disks(it, DiskFault::Slow)),
+        inject: |it| ready_future(it.impair_disks(DiskFault::Slow)),
         ..DEFAULT_FAULT_DEFINITION
     },
     // The member exits as soon as it has to write.
@@ -103,11 +103,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "leaves no free space on the member's disk, so etcd exits at its next write. This \
                 simulates a disk filled by log files or an uncompacted database",
         needs: &[Ability::ImpairDisks],
-        inject: |it| ready_future(impair_disks(it, DiskFault::Full)),
+        inject: |it| ready_future(it.impair_disks(DiskFault::Full)),
         ..DEFAULT_FAULT_DEFINITION
     },
 ];
-
-fn impair_disks(fault: &ActiveFault, effect: DiskFault) -> WorldResult {
-    fault.pods().map(|pods| pods.impair_disks(fault, effect))
-}

@@ -293,7 +293,7 @@ impl Fault {
     /// the harness waits for a target to appear. Otherwise it reports the fault as untested.
     #[must_use]
     pub fn has_random_target(&self) -> bool {
-        self.target().is_some_and(FaultTarget::accepts_any_member)
+        self.target().is_some_and(|it| it.accepts_any_member() || it == FaultTarget::Expendable)
             || self.definition.damage == Some(FaultDamageKind::StoreObject)
     }
 

@@ -197,7 +197,8 @@ mod tests {
         history.unrecorded_failures.push(failure);
         let mut latencies = ClientLatencies::default();
         latencies.add_requests(&history, Duration::ZERO);
-        let expected = "latency: writes p50 50 ms, p90 90 ms, p99 failed; reads none sent";
+        let expected = "latency of the answered requests: writes p50 49 ms, p90 89 ms, p99 98 ms; \
+            reads none sent";
         assert_eq!(latencies.to_string(), expected);
         let mut late = ClientLatencies::default();
         late.add_requests(&history, Duration::from_millis(100));

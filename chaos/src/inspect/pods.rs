@@ -125,9 +125,12 @@ fn first_mounted_pvc<'a>(
     Some(claims.iter().find(|it| it.metadata.name.as_ref() == name))
 }
 
+/// Returns the capacity, but at most the request: a PVC can be bound to a larger volume that was made by hand.
 fn volume_size(claim: &PersistentVolumeClaim) -> Option<String> {
-    let capacity = claim.status.as_ref()?.capacity.as_ref()?;
-    Some(capacity.get("storage")?.0.clone())
+    let capacity = claim.status.as_ref()?.capacity.as_ref()?.get("storage")?;
+    let requests = claim.spec.as_ref().and_then(|it| it.resources.as_ref()?.requests.as_ref());
+    let sizes = requests.and_then(|it| it.get("storage")).into_iter().chain([capacity]);
+    sizes.min_by_key(|it| operator::k8s::quantity::to_thousandths(it)).map(|it| it.0.clone())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use simulator::{determinism::Seed, net::BoxFuture, world::World as Kubernetes};
 
 use super::{
     OperatorInterceptor, PodAccess, SharedEffect, SharedEffects, SimPods, World, WorldResult,
-    unsupported_error,
+    disks::DiskFault, pod_volumes::pod_volume_names, unsupported_error,
 };
 use crate::targeting::{FaultVictim, OperatorCall};
 
@@ -165,6 +165,21 @@ impl ActiveFault {
         let ends = self.ends.lock().clone();
         for end in ends {
             end().await?;
+        }
+        Ok(())
+    }
+
+    /// Applies `effect` to the present and future volumes of the targeted member, until the fault ends.
+    pub(crate) fn impair_disks(&self, effect: DiskFault) -> WorldResult {
+        let (pods, pod) = (self.pods()?, &self.victim.pod);
+        let id = pods.disks.lock().add(pod, effect);
+        let (for_undo, disks) = (Arc::clone(&pods.disks), Arc::clone(&pods.disks));
+        self.add_undo(move || for_undo.lock().remove(id));
+        self.waits_until(move || disks.lock().covers_a_disk(id));
+        for volume in pod_volume_names(&pods.access.world, pod) {
+            if let Some(disk) = pods.runtime.persistent_volume_disk(&volume) {
+                pods.disks.lock().cover(pod, &volume, &disk);
+            }
         }
         Ok(())
     }

@@ -55,6 +55,11 @@ pub trait Containers: Send + Sync {
     fn serves_flipped_bit(&self, pod: &str) -> bool;
 
     fn knows_corrupt_alarm(&self, pod: &str) -> bool;
+
+    /// Returns the revision of the pod's running member, and its database as a snapshot file.
+    fn copy_database(&self, _pod: &str) -> Option<(i64, Vec<u8>)> {
+        None
+    }
 }
 
 impl Containers for SimRuntime {
@@ -94,5 +99,9 @@ impl Containers for SimRuntime {
 
     fn knows_corrupt_alarm(&self, pod: &str) -> bool {
         self.has_corrupt_alarm(NAMESPACE, pod)
+    }
+
+    fn copy_database(&self, pod: &str) -> Option<(i64, Vec<u8>)> {
+        self.copy_database_of_pod(NAMESPACE, pod)
     }
 }

@@ -44,7 +44,8 @@ struct InterceptorState {
     /// The stale API server to which the operator's watches and paginated lists are redirected, if any.
     stale_server: Option<String>,
     /// Counts the API server calls made while any [`ApiCallFaultRule`] is installed, so that a rule can hit every second call.
-    checked_calls: u64,
+    /// Reads and writes count separately. Otherwise, a retry loop of even length would have all or none of its writes hit.
+    checked_calls: [u64; 2],
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
@@ -250,8 +251,9 @@ impl InterceptorState {
         if self.rules.is_empty() {
             return InterceptDecision::Pass;
         }
-        self.checked_calls += 1;
-        let odd = self.checked_calls % 2 == 1;
+        let count = &mut self.checked_calls[usize::from(call.writes)];
+        *count += 1;
+        let odd = *count % 2 == 1;
         let decided = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
         // The most severe decision wins: a delay must not override a rejection.
         let decided = decided.max_by_key(|(_, decision)| match decision {
@@ -342,8 +344,8 @@ mod tests {
         let number = interceptor.add_fault_rule(conflict, None);
         let patch = call(Kubernetes, "PATCH statefulsets");
         assert!(matches!(interceptor.rule(&patch), Refuse(it) if it.code == 409));
-        assert_eq!(interceptor.rule(&patch), Pass);
         assert_eq!(interceptor.rule(&call(Kubernetes, "GET pods")), Pass);
+        assert_eq!(interceptor.rule(&patch), Pass);
         interceptor.remove_fault_rule(number);
         assert_eq!(interceptor.rule(&patch), Pass);
     }

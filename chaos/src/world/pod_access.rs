@@ -7,7 +7,8 @@ use bytes::Bytes;
 use simulator::{s3::S3, world::World as Kubernetes};
 
 use super::{
-    BackupStoreFaults, Containers, Volume, VolumeRollback, pod_volumes::pod_volume_names,
+    BackupStoreFaults, Containers, Volume, VolumeRollback,
+    pod_volumes::{bound_volume_name, pod_volume_names},
     volume_snapshots::VolumeSnapshots,
 };
 
@@ -57,6 +58,13 @@ impl PodAccess {
     pub fn volumes_of_pod(&self, pod: &str) -> Vec<Arc<dyn Volume>> {
         let names = pod_volume_names(&self.world, pod);
         names.iter().filter_map(|name| self.containers.volume(name)).collect()
+    }
+
+    /// Returns the volume that the PVC is bound to, even if no pod mounts it.
+    #[must_use]
+    pub fn volume_of_claim(&self, claim: &str) -> Option<Arc<dyn Volume>> {
+        self.containers
+            .volume(&self.world.with_api_server_state(|api| bound_volume_name(api, claim))?)
     }
 
     /// Takes snapshots of the members' volumes for as long as the returned future is polled.

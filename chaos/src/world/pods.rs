@@ -6,18 +6,14 @@ use std::{io, sync::Arc};
 use parking_lot::Mutex;
 use simulator::{net::SimNet, runtime::SimRuntime, world::SimWorld};
 
-use super::{
-    ActiveFault, BackupStoreFaults, NAMESPACE, PodAccess,
-    disks::{DiskFault, DiskFaults},
-    pod_volumes::pod_volume_names,
-};
+use super::{BackupStoreFaults, NAMESPACE, PodAccess, disks::DiskFaults};
 
 pub struct SimPods {
     pub runtime: SimRuntime,
     pub net: SimNet,
     pub store: BackupStoreFaults,
     pub access: PodAccess,
-    disks: Arc<Mutex<DiskFaults>>,
+    pub(super) disks: Arc<Mutex<DiskFaults>>,
 }
 
 impl SimPods {
@@ -34,20 +30,6 @@ impl SimPods {
             }
         });
         Self { runtime: sim.pods.clone(), net, store, access, disks }
-    }
-
-    /// Applies `effect` to the present and future volumes of the targeted member, until `fault` ends.
-    pub(crate) fn impair_disks(&self, fault: &ActiveFault, effect: DiskFault) {
-        let pod = &fault.victim.pod;
-        let id = self.disks.lock().add(pod, effect);
-        let (for_undo, disks) = (Arc::clone(&self.disks), Arc::clone(&self.disks));
-        fault.add_undo(move || for_undo.lock().remove(id));
-        fault.waits_until(move || disks.lock().covers_a_disk(id));
-        for volume in pod_volume_names(&self.access.world, pod) {
-            if let Some(disk) = self.runtime.persistent_volume_disk(&volume) {
-                self.disks.lock().cover(pod, &volume, &disk);
-            }
-        }
     }
 
     /// See [`PodAccess::start_s3`].

@@ -27,6 +27,11 @@ pub trait Volume: Send + Sync {
 
     fn is_database_corrupt(&self) -> bool;
 
+    /// Returns the revision of the newest database, and that database as a snapshot file.
+    fn copy_database(&self) -> Option<(i64, Vec<u8>)> {
+        None
+    }
+
     /// Returns a view in which a database with a flipped bit counts as intact.
     fn ignoring_bit_flips(&self) -> Arc<dyn Volume>;
 
@@ -61,6 +66,10 @@ impl Volume for Disk {
 
     fn is_database_corrupt(&self) -> bool {
         self.has_bit_flip()
+    }
+
+    fn copy_database(&self) -> Option<(i64, Vec<u8>)> {
+        Self::copy_database(self)
     }
 
     fn ignoring_bit_flips(&self) -> Arc<dyn Volume> {

@@ -142,6 +142,9 @@ fn format_conditions(
 
 fn format_next_steps(status: &EtcdClusterStatus, name: &str, namespace: &str) -> String {
     let mut text = String::new();
+    if let Some(deadline) = &status.deadline {
+        let _ = writeln!(text, "No step is needed yet: expect Ready by {}.\n", deadline.0);
+    }
     for steps in status.next_steps.chunk_by(|one, other| one.reason == other.reason) {
         let choice = if steps.len() > 1 { " (choose one)" } else { "" };
         let _ = writeln!(text, "Next steps for {}{choice}", steps[0].reason);

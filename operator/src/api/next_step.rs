@@ -3,7 +3,7 @@
 use std::fmt;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::k8s::shell::quote_for_shell;
@@ -19,15 +19,22 @@ pub struct NextStep {
     pub goal: String,
     /// The most that the step can lose: Nothing, OneCopy (the data of one member, which others have too), RecentWrites or
     /// AllData.
+    #[schemars(with = "String")]
     pub loses: StepLoss,
     /// What to do, in order. Each action has exactly one field.
     pub actions: Vec<StepAction>,
 }
 
+/// Leaves out the steps that only a newer operator knows, so that a rollback can still read the EtcdCluster.
+pub(super) fn deserialize_known_steps<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<NextStep>, D::Error> {
+    let steps = Vec::<Value>::deserialize(deserializer)?;
+    Ok(steps.iter().filter_map(|it| NextStep::deserialize(it).ok()).collect())
+}
+
 /// The most that a step can lose.
-#[derive(
-    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default,
-)]
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum StepLoss {
     #[default]
     Nothing,
@@ -68,6 +75,7 @@ pub enum StepAction {
     /// Provide something that has no single command.
     Provide {
         /// What is needed. The reference of conditions explains each value.
+        #[schemars(with = "String")]
         need: Need,
         /// The pod, member or node that the need is about.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,9 +89,7 @@ pub enum StepAction {
 }
 
 /// Something that only the user can provide. `Display` says what to do.
-#[derive(
-    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
-)]
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
     Node,
     UncordonedNode,
@@ -94,6 +100,8 @@ pub enum Need {
     FreeSpace,
     BackupStore,
     BackupName,
+    BackupOutsideZone,
+    RetainedVolumes,
     StoppedExternalMembers,
     RestoredCopy,
     NewCluster,
@@ -103,7 +111,7 @@ pub enum Need {
 impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Node => "add a node that has room for the pod and can mount its volume",
+            Self::Node => "add a node that has room for a member and can mount its volume",
             Self::UncordonedNode => "uncordon or drain the node",
             Self::RunningMember => "bring the member back",
             Self::MetricsAccess => "let the operator read the members' metrics",
@@ -112,10 +120,12 @@ impl fmt::Display for Need {
             Self::FreeSpace => "delete keys and compact etcd",
             Self::BackupStore => "repair the backup store",
             Self::BackupName => "choose an EtcdBackup, and use its name in place of BACKUP",
+            Self::BackupOutsideZone => "check that a backup is stored outside the lost zone",
+            Self::RetainedVolumes => "set the reclaim policy of the members' volumes to Retain",
             Self::StoppedExternalMembers => "stop the external members permanently",
             Self::RestoredCopy => "save a member's database, and restore it into a new EtcdCluster",
             Self::NewCluster => "create the EtcdCluster again, without spec.bootstrap",
-            Self::Diagnosis => "read the conditions, and their sections in `kubectl etcd manual`",
+            Self::Diagnosis => "read the conditions, and `kubectl etcd manual REASON` for each",
         })
     }
 }
@@ -190,23 +200,58 @@ impl StepAction {
             Self::Annotate { key, value } => {
                 let value = value.as_deref().map(quote_for_shell);
                 let value = value.as_deref().unwrap_or("$(date -u +%FT%TZ)");
-                format!("`{annotate} --overwrite {key}={value}`")
+                format!("`{annotate} --overwrite {}={value}`", quote_name(key))
             }
-            Self::RemoveAnnotation { key } => format!("`{annotate} {key}-`"),
+            Self::RemoveAnnotation { key } => format!("`{annotate} {}-`", quote_name(key)),
             Self::PatchSpec { patch } => format!(
                 "`kubectl patch etcdcluster {cluster} -n {namespace} --type merge -p {}`",
                 quote_for_shell(&format!(r#"{{"spec":{patch}}}"#))
             ),
             // A PVC stays until its pod is gone, so kubectl would wait.
             Self::Delete { resource, name } if resource == "pvc" => {
-                format!("`kubectl delete pvc {name} -n {namespace} --wait=false`")
+                format!("`kubectl delete pvc {} -n {namespace} --wait=false`", quote_name(name))
             }
             Self::Delete { resource, name } => {
+                let (resource, name) = (quote_name(resource), quote_name(name));
                 format!("`kubectl delete {resource} {name} -n {namespace}`")
             }
             Self::Provide { need, subject: None } => need.to_string(),
             Self::Provide { need, subject: Some(subject) } => format!("{need} ({subject})"),
-            Self::Etcdctl { args } => format!("`etcdctl {}`", args.join(" ")),
+            Self::Etcdctl { args } => {
+                let args: Vec<String> = args.iter().map(|it| quote_name(it)).collect();
+                format!("`etcdctl {}`", args.join(" "))
+            }
         }
+    }
+}
+
+/// Anyone who may write the status chooses these names, so one must become neither a command nor an option.
+fn quote_name(name: &str) -> String {
+    quote_for_shell(name.trim_start_matches('-'))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::api::EtcdClusterStatus;
+
+    #[test]
+    fn a_name_becomes_neither_a_command_nor_an_option() {
+        let rendered = ["x; id", "--all"].map(|it| StepAction::delete("pod", it).render("a", "b"));
+        assert_eq!(
+            rendered,
+            ["`kubectl delete pod 'x; id' -n b`", "`kubectl delete pod all -n b`"]
+        );
+    }
+
+    #[test]
+    fn a_step_of_a_newer_operator_is_left_out() {
+        let step = |need| json!({"actions": [{"provide": {"need": need}}]});
+        let status = json!({"nextSteps": [step("Unknown"), step("Node")]});
+        let status = EtcdClusterStatus::deserialize(status).expect("a status");
+        let actions: Vec<_> = status.next_steps.into_iter().map(|it| it.actions).collect();
+        assert_eq!(actions, [[Need::Node.action()]]);
     }
 }

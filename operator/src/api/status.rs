@@ -104,6 +104,7 @@ pub struct EtcdClusterStatus {
     pub pending_approvals: Vec<PendingApproval>,
     /// What the user can do about the cluster's problems. A cluster that is not Ready has a step or a `deadline`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "super::next_step::deserialize_known_steps")]
     pub next_steps: Vec<super::NextStep>,
     /// Time by which the operator expects to make the cluster Ready without help. After that, `nextSteps` asks for a
     /// diagnosis, and the operator keeps trying.

@@ -125,10 +125,14 @@ impl VersionChangeError {
         };
         match self {
             Self::Downgrade { from, .. } => sound(from, from.minor - 1),
-            Self::Skips { from, .. } => sound(from, from.minor + 1),
+            Self::Skips { from, .. } => {
+                let next = sound(from, from.minor + 1);
+                let is_too_early = from.patch < next.min_patch_to_upgrade_from();
+                if is_too_early { sound(from, from.minor) } else { next }
+            }
             Self::TooEarly { least, .. }
             | Self::TooLateBack { least, .. }
-            | Self::Faulty(BuggyEtcdVersionError { least, .. }) => least,
+            | Self::Faulty(BuggyEtcdVersionError { least, .. }) => sound(least, least.minor),
         }
     }
 

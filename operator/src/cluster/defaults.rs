@@ -33,7 +33,7 @@ const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
 /// Volume space reserved for the WAL: etcd keeps five 64 MB files and preallocates one more.
 pub(crate) const WAL_RESERVED_BYTES: i128 = 512 << 20;
 /// The largest default quota. etcd recommends no more (etcd documentation, "System limits").
-const MAX_DEFAULT_QUOTA_BYTES: i128 = 8 << 30;
+pub(crate) const MAX_DEFAULT_QUOTA_BYTES: i128 = 8 << 30;
 const MIN_DEFAULT_QUOTA_BYTES: i128 = 16 << 20;
 
 impl EtcdDefaultsProfile {
@@ -113,7 +113,7 @@ pub(crate) fn required_volume_bytes(database_bytes: i64) -> i128 {
 
 /// Returns the default backend quota for a volume of `volume_bytes`: half of the space available to the database. The
 /// other half is for the second copy that etcd writes when it defragments or receives a snapshot.
-fn default_backend_quota_bytes(volume_bytes: i128) -> i64 {
+pub(crate) fn default_backend_quota_bytes(volume_bytes: i128) -> i64 {
     let quota = (database_capacity_bytes(volume_bytes) / 2)
         .clamp(MIN_DEFAULT_QUOTA_BYTES, MAX_DEFAULT_QUOTA_BYTES);
     i64::try_from(quota).unwrap_or(i64::MAX)

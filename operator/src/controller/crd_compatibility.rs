@@ -26,6 +26,8 @@ pub(super) struct CrdCompatibility {
     restore_fields: LastRejectedStatusWriteTime,
     /// When a status write last failed while it had a field that [`remove_newest_fields`] removes.
     newest_fields: LastRejectedStatusWriteTime,
+    /// When a status write last failed while it had `nextSteps` or `deadline`, which are newer still.
+    next_steps: LastRejectedStatusWriteTime,
 }
 
 impl CrdCompatibility {
@@ -44,6 +46,9 @@ impl CrdCompatibility {
         &self,
         mut status: EtcdClusterStatus,
     ) -> EtcdClusterStatus {
+        if self.next_steps.is_recent() {
+            (status.next_steps, status.deadline) = (Vec::new(), None);
+        }
         if self.newest_fields.is_recent() {
             remove_newest_fields(&mut status);
         }
@@ -53,10 +58,14 @@ impl CrdCompatibility {
     /// Returns `status` without its newest fields, so that a write that an outdated CRD rejected can be retried. Also
     /// records the rejection, so that the status of every cluster omits these fields, unless they are rarely set.
     pub(super) fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+        if !status.next_steps.is_empty() || status.deadline.is_some() {
+            self.next_steps.record_rejection_and_warn_once();
+            return EtcdClusterStatus { next_steps: Vec::new(), deadline: None, ..status.clone() };
+        }
         let mut reduced = status.clone();
         remove_newest_fields(&mut reduced);
         if reduced != *status {
-            self.newest_fields.record_rejection_and_check_if_first();
+            self.newest_fields.record_rejection_and_warn_once();
             return reduced;
         }
         if !status.join.is_empty() {
@@ -72,20 +81,13 @@ impl CrdCompatibility {
         } else {
             (&self.post_first_release_fields, status.clone().pruned_for_oldest_crd())
         };
-        if refused.record_rejection_and_check_if_first() {
-            warn!(
-                "the CRD is older than this operator, so some status fields are omitted. Install \
-                 the new CRD with \
-                 `operator crd | kubectl apply --server-side --force-conflicts -f -`"
-            );
-        }
+        refused.record_rejection_and_warn_once();
         reduced
     }
 }
 
 fn remove_newest_fields(status: &mut EtcdClusterStatus) {
     (status.failure_tolerance, status.refused_volume_size) = (None, None);
-    (status.next_steps, status.deadline) = (Vec::new(), None);
     if let Some(continuous) = status.backup.as_mut().and_then(|it| it.continuous.as_mut()) {
         continuous.uninterrupted_since = None;
     }
@@ -99,9 +101,14 @@ impl LastRejectedStatusWriteTime {
         self.lock().is_some_and(|at| at.elapsed() < CRD_RECHECK_INTERVAL)
     }
 
-    /// Records a rejection, and returns whether it is the first one.
-    fn record_rejection_and_check_if_first(&self) -> bool {
-        self.lock().replace(Instant::now()).is_none()
+    fn record_rejection_and_warn_once(&self) {
+        if self.lock().replace(Instant::now()).is_none() {
+            warn!(
+                "the CRD is older than this operator, so some status fields are omitted. Install \
+                 the new CRD with \
+                 `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+            );
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {

@@ -6,6 +6,7 @@ use super::{
     ClusterWithKnownMembers, Plan, Waiting,
     membership::{corruption, data_loss::is_volume_unmountable},
     pending_approvals::pending_approvals,
+    pods::login::would_spec_give_operator_a_login,
 };
 use crate::{
     api::{
@@ -14,11 +15,11 @@ use crate::{
         version::EtcdVersion,
     },
     cluster::identity::{
-        MAINTENANCE_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
-        START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
+        MAINTENANCE_ANNOTATION, RECOVER_QUORUM_ANNOTATION, REMOVE_MEMBERS_ANNOTATION,
+        RESTORE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
     },
     observe::{DeletedClusterWithRetainedPvcs, Observed, VolumeReachability},
-    validate::Desired,
+    validate::{Desired, patch_for_dropped_settings},
 };
 
 /// Returns the steps for the wait of `plan`, and for a rejected spec that a more urgent wait hides.
@@ -27,12 +28,35 @@ pub(crate) fn steps_for_plan(desired: &Desired, observed: &Observed, plan: &Plan
     if let Some(waiting) = &plan.waiting {
         let found = steps_from_plan(plan, waiting).into_iter();
         let found = found.chain(steps_for_wait(desired, observed, waiting));
+        let found = found.map(|it| with_split_brain_guard(desired, observed, it));
+        let found = with_harmless_recommendation(found.collect()).into_iter();
         steps.extend(found.map(|it| it.for_reason(waiting.reason())));
     }
     let hidden = Waiting::for_unappliable_spec(desired, observed);
     if let Some(hidden) = hidden.filter(|it| plan.waiting.as_ref() != Some(it)) {
         let found = steps_for_wait(desired, observed, &hidden).into_iter();
         steps.extend(found.map(|it| it.for_reason(hidden.reason())));
+    }
+    steps
+}
+
+/// A recovery or a restore forms a new cluster, which must not run beside members of the old one.
+fn with_split_brain_guard(desired: &Desired, observed: &Observed, mut step: NextStep) -> NextStep {
+    let forms_new_cluster = |action: &StepAction| {
+        matches!(action, StepAction::Annotate { key, .. }
+            if [RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION].contains(&key.as_str()))
+    };
+    let has_external = observed.external_members_in_status(&desired.identity).next().is_some();
+    if has_external && step.actions.iter().any(forms_new_cluster) {
+        step.actions.insert(0, Need::StoppedExternalMembers.action());
+    }
+    step
+}
+
+/// Giving up all data is never the recommendation: the cause may be as brief as an outage of the backup store.
+fn with_harmless_recommendation(mut steps: Vec<NextStep>) -> Vec<NextStep> {
+    if steps.first().is_some_and(|it| it.loses == AllData) {
+        steps.insert(0, NextStep::harmless("remove the cause", Need::Diagnosis.action()));
     }
     steps
 }
@@ -66,8 +90,16 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         Waiting::FirstMembers { .. } => steps_for_unmountable_seed_volumes(desired, observed),
         Waiting::Restoring { fault: true, .. } => steps_for_failing_restore(desired, observed),
         Waiting::RestorePending { fault: true, .. } => vec![step_to_cancel_restore()],
+        // Without a leader, the safety backup cannot be taken.
+        Waiting::RestorePending { .. } if observed.leader().is_none() => {
+            vec![step_to_cancel_restore()]
+        }
         Waiting::VersionRefused(error) => vec![step_to_run(error.next_possible_version())],
-        Waiting::SpecRefused { .. } => vec![step_to_correct_spec()],
+        Waiting::SpecRefused { .. } => {
+            let dropped = patch_for_dropped_settings(desired);
+            let restore = dropped.map(|it| edit("add the dropped settings to the spec again", &it));
+            vec![restore.unwrap_or_else(step_to_correct_spec)]
+        }
         Waiting::VolumeShrinkRefused { has, .. } => {
             vec![edit("keep the size of the volumes", &json!({"storage": {"size": has}}))]
         }
@@ -78,7 +110,7 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         Waiting::Misplaced { member, id, .. } => vec![
             NextStep::harmless("keep the failure tolerance", Need::Node.action_for(member)),
             NextStep::harmless(
-                "accept the placement",
+                "accept a lower failure tolerance",
                 StepAction::etcdctl(&["member", "promote", &format!("{id:x}")]),
             ),
         ],
@@ -93,18 +125,27 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         Waiting::VolumesNotTaken { .. } if observed.awaits_restored_pvcs => {
             vec![step_to_start_empty(&desired.identity.uid)]
         }
-        Waiting::LoginRequired => {
-            one("let the operator manage the cluster", StepAction::etcdctl(&["auth", "disable"]))
+        Waiting::LoginRequired if !would_spec_give_operator_a_login(desired, observed) => {
+            steps_for_missing_login()
         }
         Waiting::KubernetesRefuses { .. } => one("allow the request", Need::Admission.action()),
         Waiting::DataDiffers { .. } => {
             let members = observed.membership.members().unwrap_or_default();
             let cluster = ClusterWithKnownMembers::from_membership(desired, observed, members);
             let replace = cluster.as_ref().and_then(corruption::step_to_replace_outvoted_member);
-            vec![replace.unwrap_or_else(step_to_restore_trusted_copy)]
+            replace.into_iter().chain([step_to_restore_trusted_copy()]).collect()
         }
         _ => Vec::new(),
     }
+}
+
+fn steps_for_missing_login() -> Vec<NextStep> {
+    let certificates = "require client certificates, which gives the operator a login";
+    let disable = "let every client read and write all keys, until you enable authentication again";
+    vec![
+        NextStep::harmless(certificates, Need::ValidSpec.action()),
+        NextStep::harmless(disable, StepAction::etcdctl(&["auth", "disable"])),
+    ]
 }
 
 pub(crate) fn step_to_correct_spec() -> NextStep {

@@ -12,7 +12,10 @@ use crate::{
         AVAILABLE, CERTIFICATES_VALID, DEGRADED, EtcdClusterStatus, Need, NextStep,
         PAUSED_ANNOTATION, PROGRESSING, READY, REASON_RESTORE_REJECTED, StepAction, StepLoss,
     },
-    cluster::defaults::required_volume_bytes,
+    cluster::defaults::{
+        MAX_DEFAULT_QUOTA_BYTES, default_backend_quota_bytes, required_volume_bytes,
+    },
+    error::abbreviate,
     execute::{ActionDeferralReason, ActionOutcome},
     k8s::quantity,
     observe::{Observed, PodView},
@@ -23,6 +26,8 @@ use crate::{
 
 /// Covers a pod eviction, the kubelet's longest back-off and the learner timeout, which take five minutes each.
 const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(20);
+
+const MAX_TEXT_CHARS: usize = 512;
 
 /// Returns the steps for the problems that `conditions` report.
 pub(super) fn find_steps(
@@ -49,7 +54,18 @@ pub(super) fn find_steps(
         let found = found.chain(step_for_unschedulable_pod(desired, observed, now));
         steps.extend(found.map(|it| it.for_reason(reason)));
     }
-    steps
+    steps.into_iter().map(with_bounded_text).collect()
+}
+
+/// External members choose their own names, which can be of any length.
+fn with_bounded_text(mut step: NextStep) -> NextStep {
+    step.goal = abbreviate(&step.goal, MAX_TEXT_CHARS);
+    for action in &mut step.actions {
+        if let StepAction::Provide { subject: Some(subject), .. } = action {
+            *subject = abbreviate(subject, MAX_TEXT_CHARS);
+        }
+    }
+    step
 }
 
 /// Gives a status that is not Ready and has no step a deadline, or a last step if that deadline has passed.
@@ -113,15 +129,20 @@ fn steps_for_condition(
 
 fn steps_for_full_database(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
     let quota = plan::enforced_quota_bytes(desired, observed).saturating_mul(2);
-    let mut patch = json!({"options": {"quotaBackendBytes": quota}});
-    let needed = required_volume_bytes(quota);
-    if quantity::parse_as_whole_units(&desired.storage_size).is_some_and(|it| it < needed) {
+    let volume = quantity::parse_as_whole_units(&desired.storage_size).unwrap_or_default();
+    let current = desired.options.effective_quota_bytes();
+    let (mut patch, needed) = (json!({}), required_volume_bytes(quota));
+    if volume < needed {
         patch["storage"] = json!({"size": format!("{}Gi", (needed + (1 << 30) - 1) >> 30)});
+    }
+    // A quota that follows the volumes rises only once they have grown, so it cannot fill them.
+    if current != default_backend_quota_bytes(volume) {
+        patch["options"] = json!({"quotaBackendBytes": quota});
     }
     let raise = NextStep::harmless("allow more data", StepAction::patch_spec(&patch));
     let free = NextStep::harmless("free space", Need::FreeSpace.action());
-    let is_raised = desired.options.effective_quota_bytes() >= quota;
-    if is_raised { vec![free] } else { vec![raise, free] }
+    let may_raise = current < quota && i128::from(quota) <= MAX_DEFAULT_QUOTA_BYTES;
+    if may_raise { vec![raise, free] } else { vec![free] }
 }
 
 fn steps_for_failing_upgrade_backup(observed: &Observed) -> Vec<NextStep> {

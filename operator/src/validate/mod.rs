@@ -20,7 +20,7 @@ pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
 pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
 pub(crate) use last_valid_spec::{
-    LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups,
+    LastValidSpec, SpecForBackups, patch_for_dropped_settings, resolve_valid_spec, spec_for_backups,
 };
 pub(crate) use pruned_fields::was_pruned_by_old_crd;
 

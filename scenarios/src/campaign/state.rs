@@ -163,7 +163,7 @@ impl<'a> FuzzCampaign<'a> {
     /// Records one run's result and returns whether the campaign should continue.
     fn handle_result(&mut self, result: WorkerTaskResult) -> CampaignResult<bool> {
         let passed = result.attempt.passed();
-        if passed && result.is_remembered {
+        if passed && result.is_remembered && !result.attempt.has_skipped_check {
             self.saved_failures.record_pass(result.attempt.seed);
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
             self.reporter.note(&format!(

@@ -61,7 +61,7 @@ impl FuzzCampaign<'_> {
             verdict = verdict.worse(Verdict::Liveness);
         }
         let is_complete = self.took.is_some() && stop_signal::received_stop_signal().is_none();
-        if is_complete && self.tally.has_decided_nothing() {
+        if is_complete && self.tally.has_decided_too_little() {
             verdict = verdict.worse(Verdict::Undecided);
         }
         CampaignSummary {

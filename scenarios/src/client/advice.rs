@@ -1,12 +1,10 @@
 //! Performs the actions of the steps in `status.nextSteps`, as a user would.
 
-use bytes::Bytes;
 use chaos::{
     inspect::ignore_not_found_or_conflict,
     json_path,
     world::{BACKUP_BUCKET_NAME, S3_HOST, S3_PORT, WorldOperationError, WorldResult},
 };
-use etcd_client::Client;
 use kube::api::DeleteParams;
 use serde_json::{Value, json};
 use simulator::kubernetes::object::Meta;
@@ -92,25 +90,29 @@ impl User {
         self.apply_manifest(earlier.name(), &YamlFlowMapping::literal(manifest)).await
     }
 
-    /// Runs `etcdctl snapshot save` on the member in `pod`, and uploads the file to the simulated S3. Returns the
-    /// `spec.bootstrap` that restores it.
-    pub(crate) async fn save_snapshot_of(&self, cluster: &str, pod: &str) -> UserResult<Value> {
+    /// A cluster that starts over has a new CA, so the clients need its client Secret.
+    pub(crate) fn move_clients_to_new_cluster(&self) {
+        self.endpoint.set_client_certificate(None);
+        self.endpoint.forget_cached_client_secret();
+    }
+
+    /// Returns the revision and the database file of the member in `pod`, whether it runs or not.
+    pub(crate) fn copy_database_of(&self, pod: &str) -> Option<(i64, Vec<u8>)> {
+        let pods = self.world.pod_access()?;
+        let on_disk = || pods.volumes_of_pod(pod).iter().find_map(|it| it.copy_database());
+        pods.containers.copy_database(pod).or_else(on_disk)
+    }
+
+    /// Like [`Self::copy_database_of`], for a PVC that may have no pod.
+    pub(crate) fn copy_database_on(&self, claim: &str) -> Option<(i64, Vec<u8>)> {
+        self.world.pod_access()?.volume_of_claim(claim)?.copy_database()
+    }
+
+    /// Uploads a database file to the simulated S3. Returns the `spec.bootstrap` that restores it.
+    pub(crate) async fn upload_copy(&self, cluster: &str, database: Vec<u8>) -> UserResult<Value> {
         let unsupported = || self.unsupported_in_world_error("upload a snapshot");
-        let store = self.world.pod_access().ok_or_else(unsupported)?;
-        let is_it = |(it, _): &chaos::inspect::PodWithAddress| it.name == pod;
-        let connection = match self.read_cluster_and_pods(cluster).await?.1.into_iter().find(is_it)
-        {
-            Some((_, address)) => self.endpoint.dial_member(&address.unwrap_or_default()),
-            None => {
-                let external = self.read_external_pods().await?.into_iter().find(is_it);
-                self.endpoint
-                    .dial_external_member(&external.and_then(|it| it.1).unwrap_or_default())
-            }
-        };
-        let failed = WorldOperationError::etcd_request_failed;
-        let snapshot = download_snapshot(connection.await.map_err(failed)?).await;
-        let file = format!("saved/{pod}-{}.db", self.elapsed().as_secs());
-        store.put_bucket_object(&file, snapshot.map_err(|it| failed(it.to_string()))?);
+        let file = format!("saved/{}.db", self.elapsed().as_secs());
+        self.world.pod_access().ok_or_else(unsupported)?.put_bucket_object(&file, database.into());
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret", "metadata": {"name": COPY_CREDENTIALS_SECRET},
             "stringData": {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"},
@@ -122,12 +124,4 @@ impl User {
         });
         Ok(json!({"restore": {"store": {"s3": s3}, "file": file}}))
     }
-}
-
-async fn download_snapshot(mut client: Client) -> Result<Bytes, etcd_client::Error> {
-    let (mut stream, mut file) = (client.snapshot().await?, Vec::new());
-    while let Some(chunk) = stream.message().await? {
-        file.extend_from_slice(chunk.blob());
-    }
-    Ok(file.into())
 }

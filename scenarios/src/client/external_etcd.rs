@@ -12,9 +12,7 @@ use chaos::{
 };
 use etcd_client::{Client as Etcd, Error, MemberAddOptions};
 use kube::api::{DeleteParams, Patch, PatchParams};
-use operator::cluster::identity::{
-    RECOVER_QUORUM_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
-};
+use operator::cluster::identity::REMOVE_MEMBERS_ANNOTATION;
 use serde_json::json;
 use simulator::etcd::Version as EtcdVersion;
 use tokio::time::{Instant, sleep};
@@ -58,19 +56,15 @@ impl User {
         self.grant_approval_requested_in_status(cluster).await
     }
 
-    /// Does what a user must do to the unmanaged (external) etcd members before setting the approval `annotation`.
-    ///
-    /// - Before approving their removal: orphans their pods, so that their StatefulSet cannot recreate them.
-    /// - Before approving a quorum recovery or a restore: deletes their pods.
+    /// Before the user approves the removal of the external members, orphans their pods, so that their StatefulSet cannot
+    /// recreate them.
     pub(crate) async fn prepare_external_members_for_approval(
         &self,
         annotation: &str,
     ) -> WorldResult {
-        match annotation {
-            _ if !self.endpoint.has_external_endpoint() => Ok(()),
-            REMOVE_MEMBERS_ANNOTATION => self.orphan_pods_of_external_members().await,
-            RECOVER_QUORUM_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
-            _ => Ok(()),
+        match annotation == REMOVE_MEMBERS_ANNOTATION && self.endpoint.has_external_endpoint() {
+            true => self.orphan_pods_of_external_members().await,
+            false => Ok(()),
         }
     }
 

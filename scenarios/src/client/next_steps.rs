@@ -1,12 +1,12 @@
 //! Reads `status.nextSteps` (the *advice*), and decides when the simulated user takes a quick step.
 //!
-//! A *quick* step only sets annotations or deletes pods and PVCs. The user takes those at any time, even if they are
-//! outdated by then. The other steps wait for a final expectation (`runner/unscripted/advice.rs`).
+//! A *quick* step only sets annotations or deletes one copy of the data, and does not start empty. The user takes those at
+//! any time, even if they are outdated by then. The other steps wait for a final expectation (`runner/unscripted/advice.rs`).
 
 use std::{collections::BTreeMap, time::Duration};
 
 use operator::{
-    api::{NextStep, StepAction},
+    api::{Need, NextStep, StepAction, StepLoss},
     cluster::identity::MAINTENANCE_ANNOTATION,
 };
 use serde::Deserialize;
@@ -14,6 +14,9 @@ use serde_json::Value;
 
 /// The minimum time before the simulated user takes the same quick step again.
 const STEP_REPEAT_DELAY: Duration = Duration::from_secs(90);
+
+pub(crate) const STOP_EXTERNAL_MEMBERS: StepAction =
+    StepAction::Provide { need: Need::StoppedExternalMembers, subject: None };
 
 pub(crate) fn read_next_steps(cluster: &Value) -> Vec<NextStep> {
     Vec::deserialize(&cluster["status"]["nextSteps"]).unwrap_or_default()
@@ -46,9 +49,13 @@ impl AdvicePolicy {
         let is_quick = |action: &StepAction| match action {
             StepAction::Annotate { .. } => true,
             StepAction::Delete { resource, .. } => resource != "etcdcluster",
-            _ => false,
+            _ => *action == STOP_EXTERNAL_MEMBERS && step.actions.len() > 1,
         };
+        let deletes = step.actions.iter().any(|it| matches!(it, StepAction::Delete { .. }));
+        // The checks can judge the loss of a recovery or a restore afterwards, but not that of a deletion.
+        let most = if deletes { StepLoss::OneCopy } else { StepLoss::RecentWrites };
         step.actions.iter().all(is_quick)
+            && step.loses <= most
             && (self.approves_maintenance || !sets_annotation(step, MAINTENANCE_ANNOTATION))
     }
 }

@@ -57,7 +57,11 @@ impl User {
         for (kind, object) in &objects {
             if !object.labels().contains_key("velero.io/exclude-from-backup") {
                 let (api, restored) = (self.api_for(*kind), copy_as_velero_restores(object));
-                api.create(&PostParams::default(), &restored).await.context("restore an object")?;
+                match api.create(&PostParams::default(), &restored).await {
+                    // Velero goes on if a policy rejects a pod without an owner.
+                    Err(kube::Error::Api(_)) if *kind == PODS => {}
+                    created => created.map(drop).context("restore an object")?,
+                }
             }
         }
         Ok(())

@@ -70,7 +70,7 @@ pub struct FuzzRunResult {
     /// How many faults were injected in each situation. A situation is a fault kind plus the cluster state or operator
     /// API call during which the fault hit.
     pub situations: BTreeMap<String, u64>,
-    /// See [`RunOutcome::has_skipped_check`].
+    /// Whether the run skipped a final expectation, or had no acknowledged write to check.
     #[serde(default)]
     pub has_skipped_check: bool,
     /// The number of write requests that the operator sent during the run.
@@ -112,7 +112,8 @@ impl FuzzRunResult {
             reason,
             explanation: explain_failure(&outcome.violations, &outcome.said),
             situations: outcome.situations.clone(),
-            has_skipped_check: outcome.has_skipped_check,
+            has_skipped_check: outcome.has_skipped_check
+                || outcome.traffic.is_some_and(|it| it.acknowledged == 0),
             writes,
             world_ms: u64::try_from(outcome.took.as_millis()).unwrap_or(u64::MAX),
             object_counts: outcome.object_counts.clone(),

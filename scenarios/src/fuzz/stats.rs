@@ -64,9 +64,9 @@ impl CampaignStats {
         self.landings += shard.landings;
     }
 
-    /// Whether no run has passed or failed.
-    pub(crate) fn has_decided_nothing(&self) -> bool {
-        self.runs == self.undecided
+    /// Whether there was no run, or a quarter of the runs was undecided.
+    pub(crate) fn has_decided_too_little(&self) -> bool {
+        self.undecided * 4 >= self.runs
     }
 
     pub(crate) fn unexpected_failure_count(&self) -> u64 {

@@ -149,6 +149,9 @@ pub(crate) struct Report {
     pub never_came: Vec<String>,
     /// Faults that this run did not really test, for example because they never fired, each with the reason.
     pub untested: Vec<UntestedFault>,
+    /// Whether an unscripted run skipped one of its final expectations.
+    #[serde(skip)]
+    pub has_skipped_check: bool,
     /// The names of the checks that could not detect a violation in this run's environment.
     pub inactive_checks: Vec<String>,
     /// The header lines that only tune timing, and that the environment did not apply.
@@ -188,10 +191,15 @@ impl Report {
         self
     }
 
-    /// Makes a passing run undecided if it left something untested.
+    /// Makes a passing run undecided if it left something untested. Unless `is_strict`, only a skipped final
+    /// expectation counts.
     #[must_use]
-    pub(crate) fn undecided_if_anything_untested(mut self) -> Self {
-        let reason = untested::why_not_a_pass(&self.untested, self.traffic);
+    pub(crate) fn undecided_if_untested(mut self, is_strict: bool) -> Self {
+        let reason = if self.has_skipped_check {
+            Some(untested::SKIPPED_CHECK_MESSAGE.to_owned())
+        } else {
+            untested::why_not_a_pass(&self.untested, self.traffic).filter(|_| is_strict)
+        };
         if self.verdict == Verdict::Pass && reason.is_some() {
             (self.verdict, self.reason) = (Verdict::Undecided, reason);
         }
@@ -334,6 +342,7 @@ impl Report {
             said: Vec::new(),
             never_came: Vec::new(),
             untested: Vec::new(),
+            has_skipped_check: false,
             took: Duration::ZERO,
             wall: Duration::ZERO,
             inactive_checks: Vec::new(),

@@ -8,6 +8,9 @@ use serde::Serialize;
 const NO_ACKNOWLEDGED_WRITE_MESSAGE: &str = "no write was acknowledged to the test clients, so \
     the run could not check for data loss";
 
+pub(super) const SKIPPED_CHECK_MESSAGE: &str =
+    "the run skipped a final expectation. For the cause, see the `skipped` lines of the timeline";
+
 /// Returns one line for each untested line, plus one if clients ran but no write was acknowledged.
 pub(super) fn describe_untested(
     untested: &[UntestedFault],
@@ -24,7 +27,9 @@ pub(crate) fn why_not_a_pass(
     traffic: Option<HistorySummary>,
 ) -> Option<String> {
     let first = describe_untested(untested, traffic).into_iter().next()?;
-    Some(format!("{first}. No check failed. To accept such a run, pass --allow-untested"))
+    Some(format!(
+        "{first}. No check failed. To accept such a run, use `scenarios run --allow-untested`"
+    ))
 }
 
 /// A fault that never triggered or whose effect was never checked, with the reason.

@@ -72,7 +72,9 @@ impl ScenarioRun<'_> {
         if *expectation != Expectation::NoViolation {
             self.fault_ledger.mark_all_as_checked();
         }
-        if let Some(observed) = self.last.as_ref().filter(|_| expectation.is_about_trouble()) {
+        if let Some(observed) =
+            self.last.as_ref().filter(|it| expectation.names_problem_of_spec(it))
+        {
             self.applied_spec.record_expected_problem(observed);
         }
         Ok(())

@@ -77,7 +77,7 @@ impl ScenarioRun<'_> {
     }
 
     fn check_facts(&mut self, observed: &Observation) -> Vec<Violation> {
-        let (user, has_fault) = (self.user, !self.faults.has_no_active_faults());
+        let (user, has_fault) = (self.user, self.faults.has_disturbing_fault(self.user.elapsed()));
         let Some(objects) = user.read_objects_for_fact_checks(&self.scenario.cluster.name) else {
             return Vec::new();
         };

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault},
-    targeting::{AwaitedClusterState, FaultTrigger, FaultVictim},
+    targeting::{AwaitedClusterState, FaultTarget, FaultTrigger, FaultVictim},
 };
 
 use self::FaultStartCondition::{Again, At, Postponed};
@@ -197,6 +197,17 @@ impl FaultSchedule {
     #[must_use]
     pub(crate) fn has_no_active_faults(&self) -> bool {
         self.lasting.is_empty()
+    }
+
+    /// Whether a fault may disturb the cluster. A node that stays dead becomes the normal state, in which all checks apply.
+    #[must_use]
+    pub(crate) fn has_disturbing_fault(&self, now: Duration) -> bool {
+        /// Kubernetes evicts the pods of a dead node after five minutes and 40 seconds.
+        const SETTLING_TIME: Duration = Duration::from_secs(7 * 60);
+        let has_settled = |it: &UnhealedFault| {
+            it.fault.target() == Some(FaultTarget::Expendable) && now >= it.began + SETTLING_TIME
+        };
+        !self.lasting.iter().all(has_settled)
     }
 
     #[must_use]

@@ -36,6 +36,7 @@ pub mod version;
 use std::time::Duration;
 
 pub use actions::UserAction;
+use chaos::Observation;
 pub use chaos::Span;
 use chaos::{
     faults::ScheduledFault,
@@ -240,6 +241,17 @@ impl Expectation {
                 *holds != matches!(kind, Condition::Available | Condition::Ready)
             }
             _ => false,
+        }
+    }
+
+    /// Whether this expects a problem that explains why the spec in `observed` is not in effect.
+    pub(crate) fn names_problem_of_spec(&self, observed: &Observation) -> bool {
+        let ready = observed.resource.as_ref().and_then(|it| it.condition_status("Ready"));
+        match self {
+            Self::Condition { kind: Condition::Progressing, .. }
+            | Self::ConditionStays { kind: Condition::Progressing, .. }
+            | Self::BackupNames { .. } => false,
+            _ => self.is_about_trouble() && ready == Some(false),
         }
     }
 

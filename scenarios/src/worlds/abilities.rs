@@ -327,11 +327,12 @@ mod tests {
     use crate::scenario::{library, parse, parse_version};
 
     #[test]
-    fn the_simulator_runs_everything_with_every_check() {
+    fn the_simulator_runs_everything_with_every_check_but_resource_limits() {
         let sim = WorldAbilities::of_sim();
         for entry in library::all_built_in().expect("scenarios") {
             assert!(sim.check_can_run(&entry.scenario, None).is_ok(), "{}", entry.name);
-            assert!(sim.inactive_checks(&entry.scenario).is_empty());
+            let limits = entry.scenario.sets_resource_limits().then_some(LIMITS_CHECK);
+            assert_eq!(sim.inactive_checks(&entry.scenario), limits.as_slice());
             assert!(sim.ignored_lines(&entry.scenario).is_empty());
         }
         assert!(PLANTED_BUGS.iter().all(|bug| sim.has_all(bug.needs())));

@@ -4,7 +4,8 @@
   lines: wipe the data of all members; expect the cluster recovers within 5m; expect the cluster converges within 1m
   verdict: pass
   says: create the cluster again, empty
-- header: 'unscripted; the spec has {version: "3.5.26"}'
+- cluster: version 3.5.26
+  header: unscripted
   given: follow all advice after 1s
   lines: 'patch the spec with {version: "3.7.1"}; wait 2s; expect the cluster converges within 3m'
   verdict: pass

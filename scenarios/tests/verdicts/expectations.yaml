@@ -2,18 +2,18 @@
 - sentence: SIZE members within DURATION
   lines: stop the operator for 1h; scale to 2; expect 2 members within 5s
 - sentence: SIZE members
-  lines: pause member 0 for 1h; expect 1 member
+  lines: partition member 0 for 1h; expect 1 member
 - sentence: SIZE members for DURATION
   lines: 'in 1s: kill member 0; expect 1 member for 5s'
 - sentence: the second cluster at size SIZE within DURATION
   lines: stop the operator for 1h; create a second cluster of size 1; expect the second cluster at size 1 within 5s
 - sentence: nothing is left within DURATION
-  header: 'the spec has {storage: {retentionPolicy: Delete}}'
+  cluster: version 3.6.17, volumes deleted with it
   lines: power off the node of member 0 for 1h; delete the cluster; expect nothing is left within 5s
 - sentence: only volumes are left within DURATION
   lines: power off the node of member 0 for 1h; delete the cluster; expect only volumes are left within 5s
 - sentence: CONDITION is TRUTH within DURATION
-  lines: expect available is false within 2s
+  lines: wait 5s; expect available is false within 2s
 - sentence: CONDITION is TRUTH for DURATION
   lines: pause member 0 for 1h; expect available is true for 1m
 - sentence: CONDITION within DURATION

@@ -1,4 +1,4 @@
-# Each case passes without its fault. A semicolon separates lines. A fault that is over at once has no restart.
+# Each case has another verdict without its fault. A semicolon separates lines. A fault that is over at once has no restart.
 
 # Members
 - fault: kill member 0
@@ -93,10 +93,12 @@
   overlapping: power off the node of member 0 for 1s
   restart: delete the pod of member 0; wait 15s
   lines: wait 1s; expect 1 member within 20s
-- fault: keep the mounted files of member 0 stale for 10m
+- fault: keep the mounted files of member 0 stale for 1h
+  size: 3
+  overlapping: keep the mounted files of member 0 stale for 1s
   header: clients connect over TLS
   restart: delete the pod of member 0; wait 15s
-  lines: delete the Secrets by hand; wait 5s; expect 1 member within 3m
+  lines: delete the CA Secret; wait 2m; expect the status mentions "Upgrading" within 12m
 - fault: drain the node of member 0 for 10m
   header: volumes are node-local
   overlapping: cordon the node of member 0 for 1s
@@ -131,7 +133,9 @@
   lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms'
 - fault: run two operators for 10m
   restart: kill the operator; wait 20s
-  lines: expect 1 member for 5m
+  lines: stop the operator for 1h; scale to 2; expect 2 members within 1m
+  verdict: pass
+  control: liveness
 - fault: run a second operator of another version for 10m
   restart: kill the operator; wait 20s
   lines: expect 1 member for 1m
@@ -161,16 +165,24 @@
   lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms'
 - fault: let the API server reject some writes for 10m
   restart: kill the operator; wait 20s
-  lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms'
+  lines: &edits >-
+    patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms;
+    patch the spec with {size: 1}; expect ready is true within 600ms;
+    patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms;
+    patch the spec with {size: 1}; expect ready is true within 600ms;
+    patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms;
+    patch the spec with {size: 1}; expect ready is true within 600ms;
+    patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms;
+    patch the spec with {size: 1}; expect ready is true within 600ms
 - fault: let the API server return conflicts for 10m
   restart: kill the operator; wait 20s
-  lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms'
+  lines: create a second cluster of size 3; expect the second cluster at size 3 within 4s
 - fault: let the API server throttle for 10m
   restart: kill the operator; wait 20s
-  lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms'
+  lines: *edits
 - fault: drop API server responses for 10m
   restart: kill the operator; wait 20s
-  lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms; patch the spec with {size: 1}; expect ready is true within 600ms'
+  lines: create a second cluster of size 3; expect the second cluster at size 3 within 4s
 - fault: stall the watches for 10m
   restart: kill the operator; wait 20s
   lines: 'patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms'
@@ -180,7 +192,7 @@
   lines: 'wait 70s; patch the spec with {size: 12}; expect the status mentions "InvalidSpec" within 600ms'
 - fault: apply an older CRD for 10m
   restart: kill the operator; wait 20s
-  lines: 'patch the spec with {tls: {}}; expect CertificatesValid within 30s'
+  lines: 'patch the spec with {commonMetadata: {labels: {"a b": c}}}; expect the status mentions "InvalidSpec" within 5s'
 
 # DNS, the registry, the backup store and the load
 - fault: keep moving the leader for 10m

@@ -14,6 +14,8 @@ use crate::program::Folder;
 #[serde(default, deny_unknown_fields)]
 struct Case {
     size: Option<u32>,
+    /// Replaces `version 3.6.17` in the `cluster` line.
+    cluster: Option<String>,
     header: String,
     /// Comes before the lines under test.
     given: String,
@@ -29,6 +31,8 @@ struct Case {
     overlapping: Option<String>,
     /// Restarts the fault's target.
     restart: String,
+    /// The verdict without the fault. By default, a pass.
+    control: Option<String>,
 }
 
 fn read_cases<T: DeserializeOwned>(file: &str) -> T {
@@ -40,11 +44,12 @@ impl Case {
     fn text(&self, lines: &str) -> String {
         let Self { header, given, .. } = self;
         let size = self.size.unwrap_or(1);
+        let cluster = self.cluster.as_deref().unwrap_or("version 3.6.17");
         let traffic = "traffic: 2 puts and 1 reads per second over 2 keys";
         let traffic = if header.contains("traffic:") { "" } else { traffic };
         let text = format!(
-            "cluster demo: size {size}, version 3.6.17;{traffic};{header};step \"create\";create the \
-             cluster;expect {size} members;{given};step \"test\";{lines}"
+            "cluster demo: size {size}, {cluster};{traffic};{header};step \"create\";create the \
+             cluster;expect {size} members;wait 2s;{given};step \"test\";{lines}"
         );
         text.replace(';', "\n")
     }
@@ -61,7 +66,7 @@ impl Case {
         let short = self.fault.strip_suffix("10m").map(|it| format!("{it}1s"));
         let short = self.overlapping.clone().or(short).filter(|it| !it.is_empty());
         let short = short.map(|it| format!("{it};wait 8s")).unwrap_or_default();
-        format!("{fault};{short};{};step \"probe\";{}", self.restart, self.lines)
+        format!("{fault};{short};{};wait 1ms;step \"probe\";{}", self.restart, self.lines)
     }
 }
 
@@ -94,7 +99,8 @@ fn every_fault_changes_a_verdict_after_a_restart_and_an_overlapping_fault() {
     let wrong = read_cases::<Vec<Case>>("faults.yaml").into_iter().filter_map(|case| {
         let [with, control] = [&*case.fault, ""].map(|it| case.run(&case.lines_with(it)));
         let verdict = if case.verdict.is_empty() { "liveness" } else { &case.verdict };
-        let is_right = with["verdict"] == verdict && control["verdict"] == "pass";
+        let is_right = with["verdict"] == verdict
+            && control["verdict"] == case.control.as_deref().unwrap_or("pass");
         let (with, control) = (describe(&with), describe(&control));
         (!is_right).then(|| format!("{}: {with}, and without it {control}", case.fault))
     });

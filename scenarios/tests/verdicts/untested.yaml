@@ -27,3 +27,8 @@
 - header: unscripted
   lines: wait 3s; wipe the data of all members; expect the cluster recovers within 3m
   verdict: liveness
+- header: unscripted
+  lines: 'wait 3s; expect a new backup succeeds within 1m'
+  options: --allow-untested
+  verdict: undecided
+  says: skipped a final expectation

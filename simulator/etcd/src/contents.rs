@@ -5,8 +5,11 @@
 use raft::{GetEntriesContext, Storage};
 
 use super::{
+    bootstrap::replay,
+    database_file::encode_with_checksum,
     disk::{DataDir, Disk},
     raft_log::RaftLog,
+    version::Version,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +66,19 @@ impl Disk {
     #[must_use]
     pub fn data_dir_summaries(&self) -> Vec<DataDirSummary> {
         self.map_data_dirs(summarize_data_dir).into_iter().flatten().collect()
+    }
+
+    /// Returns the highest revision in an uncorrupted data directory, and that database as a snapshot file.
+    #[must_use]
+    pub fn copy_database(&self) -> Option<(i64, Vec<u8>)> {
+        let copy = |dir: &DataDir| {
+            summarize_data_dir(dir)?;
+            // Only releases before 3.6 record no storage version.
+            let quirks = dir.format.unwrap_or(Version::new(3, 5, 0)).quirks();
+            let state = replay(dir, quirks, usize::MAX);
+            Some((state.store.revision(), encode_with_checksum(&state, dir.format)))
+        };
+        self.map_data_dirs(copy).into_iter().flatten().max_by_key(|(revision, _)| *revision)
     }
 
     /// Whether an uncorrupted Raft log on this disk has `entry`. An entry that was already compacted counts as present.

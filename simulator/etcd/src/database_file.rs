@@ -13,10 +13,12 @@ use etcd_database::{
 use futures::FutureExt as _;
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
 use prost::Message as _;
+use sha2::{Digest as _, Sha256};
 
 use super::{
     auth::AuthStore,
     command::{KeyRevisionInSnapshot, LeaseDump, ReplicatedStateDump},
+    member::Member,
     state::{ALARM_CORRUPT, ALARM_NO_SPACE, ReplicatedState},
     store,
     version::Version,
@@ -49,10 +51,7 @@ fn new_bucket_row(key: &str, value: impl Into<Vec<u8>>) -> Row {
 
 /// Encodes `state` as a database file, without the trailing checksum. `storage_version` is `None` if the etcd
 /// release does not record one.
-pub(super) fn encode_database(
-    state: &ReplicatedState,
-    storage_version: Option<Version>,
-) -> Vec<u8> {
+fn encode_database(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<u8> {
     let mut writer = DatabaseWriter::new(DEFAULT_PAGE_SIZE);
     let mut pages = Vec::new();
     let mut bucket = |name: &'static str, rows: &mut dyn Iterator<Item = Row>| {
@@ -88,6 +87,19 @@ pub(super) fn encode_database(
     }
     let (last, head) = writer.finish();
     [&head[..], &pages, &last].concat()
+}
+
+/// Encodes the member's database with the trailing checksum of a snapshot. Also returns its storage version.
+pub(super) fn encode_snapshot_file(member: &Member) -> (Vec<u8>, Option<Version>) {
+    let version = member.version_quirks().tells_storage.then(|| member.version());
+    (encode_with_checksum(member.state(), version), version)
+}
+
+pub(super) fn encode_with_checksum(state: &ReplicatedState, version: Option<Version>) -> Vec<u8> {
+    let mut file = encode_database(state, version);
+    let checksum = Sha256::digest(&file);
+    file.extend_from_slice(&checksum);
+    file
 }
 
 fn alarm_row(alarm: &PbAlarmMember) -> Row {

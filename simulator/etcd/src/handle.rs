@@ -103,6 +103,15 @@ impl ProcessHandle {
         self.server().is_some_and(|server| server.with_member(is_corrupt))
     }
 
+    /// Returns the member's revision and its database as a snapshot file. Like `kubectl cp`, this needs no client port.
+    #[must_use]
+    pub fn copy_database(&self) -> Option<(i64, Vec<u8>)> {
+        let copy = |member: &Member| {
+            (member.state().store.revision(), crate::database_file::encode_snapshot_file(member).0)
+        };
+        Some(self.server()?.with_member(copy))
+    }
+
     /// Whether this member knows of a CORRUPT alarm for any member.
     #[must_use]
     pub fn has_corrupt_alarm(&self) -> bool {

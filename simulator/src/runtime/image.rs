@@ -193,6 +193,10 @@ impl Process for EtcdProcess {
         self.0.has_bit_flip()
     }
 
+    fn copy_database(&self) -> Option<(i64, Vec<u8>)> {
+        self.0.copy_database()
+    }
+
     fn has_corrupt_alarm(&self) -> bool {
         self.0.has_corrupt_alarm()
     }

@@ -272,6 +272,13 @@ impl SimRuntime {
         self.try_on_main_container_process(namespace, pod, |process| process.has_corrupt_alarm())
     }
 
+    /// Returns the revision of the pod's etcd member, and its database as a snapshot file.
+    #[must_use]
+    pub fn copy_database_of_pod(&self, namespace: &str, pod: &str) -> Option<(i64, Vec<u8>)> {
+        let container = self.running_main_container_id(namespace, pod)?;
+        self.inner.lock().containers.get(&container)?.process.copy_database()
+    }
+
     fn try_on_main_container_process(
         &self,
         namespace: &str,

@@ -61,6 +61,10 @@ pub trait Process: Send {
         false
     }
 
+    fn copy_database(&self) -> Option<(i64, Vec<u8>)> {
+        None
+    }
+
     fn has_corrupt_alarm(&self) -> bool {
         false
     }

@@ -131,7 +131,7 @@ fn why_pvc_cannot_be_adopted(
             );
             let goal = "adopt the other PVCs, if none is missing";
             let step = NextStep::new(goal, StepLoss::OneCopy, [StepAction::delete("pvc", name)]);
-            (why, vec![step])
+            (why, [step].into_iter().chain(options_without_adoption(observed)).collect())
         }
         None => impossible(format!(
             "PVC {name} has no member ID annotation, so the adoption is impossible. \

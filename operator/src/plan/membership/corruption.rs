@@ -46,7 +46,8 @@ pub(in crate::plan) fn step_to_replace_outvoted_member(
     let member = identity.member_name(ordinal);
     let deletions =
         [StepAction::delete("pvc", identity.pvc_name(ordinal)), StepAction::delete("pod", &member)];
-    Some(NextStep::new(format!("replace {member}"), StepLoss::OneCopy, deletions))
+    let goal = format!("replace {member}, if you trust the data of the majority");
+    Some(NextStep::new(goal, StepLoss::OneCopy, deletions))
 }
 
 fn outvoted_ordinal(cluster: &ClusterWithKnownMembers<'_>) -> Option<u32> {

@@ -106,6 +106,14 @@ pub(crate) fn resolve_valid_spec<'a>(
     })
 }
 
+/// Returns a merge patch that adds the settings which an older CRD dropped from the spec, if there are any.
+pub(crate) fn patch_for_dropped_settings(desired: &Desired) -> Option<Value> {
+    let stored: StoredLastValidSpec = serde_json::from_str(desired.followed.as_ref()?).ok()?;
+    let is_dropped = |key: &str| stored.lost.iter().any(|it| it.split('.').next() == Some(key));
+    let patch: Map<_, _> = stored.spec.into_iter().filter(|(key, _)| is_dropped(key)).collect();
+    (!patch.is_empty()).then(|| patch.into())
+}
+
 /// Checks the spec against the validation rules that earlier operator releases did not have.
 ///
 /// Ignores errors that `last_valid_spec` also has. Otherwise an operator upgrade could make the spec of a running

@@ -2,9 +2,11 @@
 //! necessary. The simulated user declines any other step, so the operator cannot excuse itself by asking for help.
 
 use chaos::{Violation, observation::ObservedPod};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
-    api::{Need, NextStep, StepAction, StepLoss},
+    api::{Need, NextStep, StepAction, StepLoss, version::EtcdVersion},
     cluster::identity::{MAINTENANCE_ANNOTATION, RESTORE_ANNOTATION},
+    k8s::quantity::parse_as_whole_units,
 };
 use serde_json::Value;
 
@@ -25,6 +27,15 @@ type Objection = &'static str;
 
 fn unless(is_needed: bool, objection: Objection) -> Option<Objection> {
     (!is_needed).then_some(objection)
+}
+
+/// Whether members of the two versions can run side by side, according to etcd's upgrade guides.
+fn can_share_cluster(one: &str, other: &str) -> bool {
+    let parse = |it: &str| it.parse::<EtcdVersion>().ok();
+    let Some((one, other)) = parse(one).zip(parse(other)) else { return false };
+    let (older, newer) = (one.min(other), one.max(other));
+    let least_patch = if older.minor == 5 { 26 } else { 11 };
+    older.minor == newer.minor || older.minor + 1 == newer.minor && older.patch >= least_patch
 }
 
 impl ClusterEvidence<'_> {
@@ -48,14 +59,6 @@ impl ClusterEvidence<'_> {
         })
     }
 
-    /// Returns the answering member with the newest intact data, preferring the one in pod `advised`.
-    pub(crate) fn best_copy(&self, advised: Option<&str>) -> Option<&ObservedPod> {
-        let intact = self.observed.all_pods().filter(|it| !(self.has_bit_flip)(it));
-        let rank =
-            |pod: &ObservedPod| Some((Some(&*pod.name) == advised, pod.member.as_ref()?.revision));
-        intact.filter(|it| it.member.is_some()).max_by_key(|it| rank(it))
-    }
-
     fn objection_to_action(&self, step: &NextStep, action: &StepAction) -> Option<Objection> {
         match action {
             StepAction::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION => unless(
@@ -63,7 +66,7 @@ impl ClusterEvidence<'_> {
                 "a repair must not wait for the maintenance window",
             ),
             StepAction::Annotate { key, .. } if key == RESTORE_ANNOTATION => {
-                unless(!self.oracles.has_given_up_on_backups, "a restore has already failed")
+                unless(!self.oracles.has_given_up_on_backups(), "restores keep failing")
             }
             StepAction::RemoveAnnotation { key } if key == RESTORE_ANNOTATION => unless(
                 step.reason != "Restoring" || self.may_restore_fail(),
@@ -83,14 +86,21 @@ impl ClusterEvidence<'_> {
 
     fn objection_to_patch(&self, step: &NextStep, patch: &str) -> Option<Objection> {
         let patch: Value = serde_json::from_str(patch).unwrap_or_default();
-        patch.get("version")?;
         let wanted = parse_major_minor(&self.resource.version);
-        let mut running = self.observed.member_statuses().map(|it| parse_major_minor(&it.version));
+        let recorded = self.oracles.object["status"]["version"].as_str();
+        let mut running = self.observed.member_statuses().map(|it| &*it.version).chain(recorded);
         match step.reason.as_str() {
+            "VolumeShrinkRefused" => unless(self.may_volume_shrink(), "no volume would shrink"),
             "EarlierClusterKept" => None,
-            "UpgradePathRefused" | "DowngradeRefused" | "JoinRefused" => unless(
-                running.any(|it| it != wanted) || self.is_spec_questionable(),
+            _ if patch.get("version").is_none() => None,
+            "JoinRefused" => unless(
+                running.any(|it| parse_major_minor(it) != wanted),
                 "the members run the minor version of the spec",
+            ),
+            "UpgradePathRefused" | "DowngradeRefused" => unless(
+                running.any(|it| !can_share_cluster(it, &self.resource.version))
+                    || self.is_spec_questionable(),
+                "etcd supports that version change",
             ),
             _ => unless(
                 !INPUT_TABLE.has_simulated_backup_store(&self.oracles.object["spec"]),
@@ -99,18 +109,32 @@ impl ClusterEvidence<'_> {
         }
     }
 
+    fn may_volume_shrink(&self) -> bool {
+        let bytes = |size: &str| parse_as_whole_units(&Quantity(size.to_owned()));
+        let wanted = self.resource.volume_size.as_deref().and_then(bytes);
+        let mut sizes = self.observed.pods.iter().filter_map(|it| it.volume_size.as_deref());
+        // The PVCs of a stopped cluster are not observed.
+        self.observed.pods.is_empty() || sizes.any(|it| bytes(it) > wanted)
+    }
+
     fn objection_to_need(&self, step: &NextStep, need: Need) -> Option<Objection> {
         match need {
             Need::Node => self.objection_to_new_node(step),
             Need::MetricsAccess => unless(self.has_mesh, "nothing blocks the metrics"),
+            Need::ValidSpec if step.reason == "LoginRequired" => {
+                Some("the clients have no certificates")
+            }
+            Need::BackupOutsideZone | Need::RetainedVolumes => Some("a new node keeps the data"),
             Need::ValidSpec => unless(
                 step.reason != "InvalidSpec" || self.is_spec_questionable(),
                 "the spec is valid",
             ),
             Need::BackupName => unless(has_completed_backup(self.observed), "there is no backup"),
-            Need::StoppedExternalMembers => {
-                unless(!self.observed.external_pods.is_empty(), "no external member is running")
-            }
+            Need::StoppedExternalMembers => unless(
+                step.actions.len() > 1 || !self.observed.external_pods.is_empty(),
+                "no external member is running",
+            ),
+            Need::RestoredCopy if self.oracles.has_found_no_copy => Some("no copy is intact"),
             Need::RestoredCopy if step.reason == "DataCorrupt" => {
                 unless(self.is_corruption_inconclusive(), "a majority shows which data is correct")
             }
@@ -154,15 +178,16 @@ impl ClusterEvidence<'_> {
     }
 
     fn why_not_start_empty(&self, step: &NextStep) -> Option<Objection> {
+        let has_copy = |pod: &ObservedPod| {
+            self.has_etcd_data(pod) && !pod.volume_going && !(self.has_bit_flip)(pod)
+        };
         match step.reason.as_str() {
             "Restoring" => unless(self.may_restore_fail(), "the backup can be restored"),
             "JoinRefused" => unless(self.is_join_impossible(), "the cluster can be joined"),
             "EarlierClusterKept" => {
                 unless(self.may_earlier_cluster_lack_data(), "the old volumes have the data")
             }
-            _ if self.observed.all_pods().any(|it| self.has_etcd_data(it) && !it.volume_going) => {
-                Some("a volume has the data")
-            }
+            _ if self.observed.all_pods().any(has_copy) => Some("a volume has the data"),
             _ => {
                 let own = format!("/{}", self.resource.uid);
                 let mut backups = self.observed.backups.iter().filter_map(|it| it.content.as_ref());

@@ -20,6 +20,7 @@ use crate::{
         lineage::{DataHistoryId, read_cluster_data_lineage},
     },
     client::{LOST_WRITE_CHECK_INTERVAL, write_ledger::ClientWriteLedger},
+    scenario::UserAction,
 };
 
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
@@ -56,20 +57,27 @@ pub(crate) struct UnscriptedOracleState {
     pub(super) newest_release: Option<(u16, u16)>,
     /// Whether the simulated user could not take a needed step in this world. Later expectations are then skipped.
     pub(crate) is_abandoned: bool,
-    /// Whether the user has withdrawn a restore that could not succeed, during the current outage.
-    pub(crate) has_given_up_on_backups: bool,
+    /// How many restores the user has withdrawn while the backups may have been unusable.
+    pub(crate) failed_restores: u32,
     pub(crate) has_opened_mesh: bool,
     /// The times to which the status promised a restore at the last observation without a fault.
     pub(super) restorable_times: Option<RangeInclusive<Timestamp>>,
-    /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
-    /// fields from the spec. If so, the runner skips expectations while the cluster does not exist.
-    pub(crate) is_creation_rejected: bool,
+    /// The last attempt to create the cluster, if it failed after an outdated CRD, installed by a fault, had pruned
+    /// fields from the spec. The user repeats it before the final expectations.
+    pub(crate) rejected_creation: Option<UserAction>,
+    /// Whether the user tried to save a member's database, and found none that is intact.
+    pub(crate) has_found_no_copy: bool,
     pub(crate) has_skipped_check: bool,
     /// What the user has done to recover the cluster: advised commands, and recreating it.
     pub(crate) manual_steps: Vec<String>,
 }
 
 impl UnscriptedOracleState {
+    /// One failed restore may have another cause than the backup, so the user tries twice.
+    pub(crate) fn has_given_up_on_backups(&self) -> bool {
+        self.failed_restores >= 2
+    }
+
     /// See [`ClientWriteLedger::lost_period`].
     pub(crate) fn lost_writes(&self) -> Option<(Duration, bool)> {
         Some(self.ledger.as_ref()?.lock().lost_period(LOST_WRITE_CHECK_INTERVAL))
@@ -179,7 +187,7 @@ impl UnscriptedOracleState {
             && self.has_recent_acknowledged_write(observed.at)
             && !has_fault
         {
-            (self.is_damaged, self.has_given_up_on_backups) = (false, false);
+            (self.is_damaged, self.failed_restores) = (false, 0);
         }
         violations
     }

@@ -69,6 +69,7 @@ impl RunRecording {
             inactive_checks,
             ignored_lines,
             took,
+            has_skipped_check,
             ..
         } = result.outcome;
         let never_came = untested.iter().filter(|it| it.has_never_triggered());
@@ -86,6 +87,7 @@ impl RunRecording {
             remarks,
             never_came: never_came.map(|it| it.fault.clone()).collect(),
             untested,
+            has_skipped_check,
             inactive_checks,
             ignored_lines,
             comparison: None,

@@ -164,8 +164,7 @@ fn execute_run(
         Some(_) => compare_worlds::run_and_compare(setup, planned, reporter)?,
         None => run_once(setup, planned, reporter)?,
     };
-    let report = ran.report;
-    let report = if planned.is_strict { report.undecided_if_anything_untested() } else { report };
+    let report = ran.report.undecided_if_untested(planned.is_strict);
     // `known to fail` describes the simulated failure, and not a different outcome on real etcd.
     let has_diverged = report.comparison.as_ref().is_some_and(|it| it.divergence.is_some());
     let known = ran.scenario.run_as.known.as_deref().filter(|_| !has_diverged);

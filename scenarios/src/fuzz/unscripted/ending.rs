@@ -87,24 +87,27 @@ impl UnscriptedGenerator {
     fn try_push_dead_node(&mut self) -> bool {
         let kind = self.swarm.find_allowed_fault_kind(NODE_FAULT_NAME);
         let Some(kind) = kind.filter(|_| self.spec.cluster_size() >= 3) else { return false };
-        // The healed members need a moment before one of them is expendable.
         let millis = self.random.random_range(5..=60) * 1_000;
         self.push_wait_instruction(millis);
         let fault = kind.with_target(FaultTarget::Expendable);
         self.try_push_fault(fault.with_duration(span_from_secs(LONGEST_FAULT_SECS)))
     }
 
-    pub(super) fn push_recovery_expectation(&mut self) {
-        let timeout_secs = match self.ending {
+    /// A node dies only once a member is expendable, which may be as late as the recovery.
+    fn ending_timeout_secs(&self) -> u64 {
+        match self.ending {
             Ending::DeadNode => REPLACEMENT_TIMEOUT_SECS,
             Ending::Healed | Ending::Undone => CONVERGE_TIMEOUT_SECS,
-        };
-        self.push_oracle_expectation(Oracle::Recovers, timeout_secs);
+        }
+    }
+
+    pub(super) fn push_recovery_expectation(&mut self) {
+        self.push_oracle_expectation(Oracle::Recovers, self.ending_timeout_secs());
     }
 
     pub(super) fn push_convergence_expectation(&mut self) {
         self.push_if_valid(FOLLOW_ALL_STATUS_ADVICE.with_duration(Span::SECOND));
-        self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
+        self.push_oracle_expectation(Oracle::Converges, self.ending_timeout_secs());
     }
 
     pub(super) fn append_convergence_steps(&mut self) {

@@ -218,7 +218,8 @@ impl UnscriptedGenerator {
         let damage = fault.definition().damage;
         let has_victim = match damage {
             Some(FaultDamageKind::StoreObject) => {
-                self.may_have_backup()
+                // A schedule alone may not have produced a backup yet.
+                (self.spec.has_field("backup.continuous") || self.lines.iter().any(requests_backup))
                     && INPUT_TABLE.has_simulated_backup_store(self.spec.valid_spec())
             }
             Some(FaultDamageKind::Rollback) => self.spec.cluster_size() >= 3,

@@ -26,8 +26,8 @@ pub(super) struct Deliberation {
     /// The actions of the step that the user considers, and since when.
     considered: Option<(Vec<StepAction>, Duration)>,
     taken: u32,
-    /// Why the user declined the recommended step at the last poll.
-    pub(super) objection: Option<String>,
+    /// Why the user declined steps at the last poll.
+    pub(super) objections: Vec<String>,
 }
 
 impl ScenarioRun<'_> {
@@ -45,7 +45,7 @@ impl ScenarioRun<'_> {
     }
 
     fn is_futile(&self, step: &NextStep) -> bool {
-        self.oracles.has_given_up_on_backups && sets_annotation(step, RESTORE_ANNOTATION)
+        self.oracles.has_given_up_on_backups() && sets_annotation(step, RESTORE_ANNOTATION)
     }
 
     /// Takes the first needed step of any kind, once it has stood for long enough. Returns whether it did.
@@ -54,9 +54,9 @@ impl ScenarioRun<'_> {
         state: &mut Deliberation,
     ) -> Result<bool, RunFailure> {
         let Some(policy) = self.user.advice.lock().policy else { return Ok(false) };
-        let (chosen, objection) = self.choose_deliberate_step(policy)?;
+        let (chosen, objections) = self.choose_deliberate_step(policy)?;
         let (now, before) = (self.user.elapsed(), state.considered.take());
-        state.objection = objection;
+        state.objections = objections;
         let Some(step) = chosen else { return Ok(false) };
         let since = before.filter(|(it, _)| *it == step.actions).map_or(now, |(_, since)| since);
         if now < since + DELIBERATION_PERIOD.max(policy.delay) {
@@ -75,26 +75,25 @@ impl ScenarioRun<'_> {
         Box::pin(self.take_step(&step)).await.map(|()| true)
     }
 
-    /// Returns the step to consider, and the objection to the first step that the user declines.
+    /// Returns the step to consider, and the objections to the steps before it.
     fn choose_deliberate_step(
         &self,
         policy: AdvicePolicy,
-    ) -> Result<(Option<NextStep>, Option<String>), RunFailure> {
+    ) -> Result<(Option<NextStep>, Vec<String>), RunFailure> {
         let steps = read_next_steps(&self.oracles.object);
         if steps.is_empty() {
-            return Ok((None, None));
+            return Ok((None, Vec::new()));
         }
         let is_under_way = |it: &&NextStep| policy.is_quick(it) && !self.is_futile(it);
         let under_way: BTreeSet<&String> =
             recommended_steps(&steps).filter(is_under_way).map(|it| &it.reason).collect();
-        let (evidence, mut first_objection) = (self.evidence_with_objects()?, None);
+        let (evidence, mut objections) = (self.evidence_with_objects()?, Vec::new());
         for step in steps.iter().filter(|it| !under_way.contains(&it.reason)) {
             let Some(why) = evidence.find_objection(step) else {
-                return Ok((Some(step.clone()), first_objection));
+                return Ok((Some(step.clone()), objections));
             };
-            first_objection
-                .get_or_insert(format!("The user declined to {}, because {why}", step.goal));
+            objections.push(format!("The user declined to {}, because {why}", step.goal));
         }
-        Ok((None, first_objection))
+        Ok((None, objections))
     }
 }

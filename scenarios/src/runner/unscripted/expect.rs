@@ -33,6 +33,11 @@ impl ScenarioRun<'_> {
         expectation: &Expectation,
         oracle: &Oracle,
     ) -> StepResult {
+        if let Some(creation) =
+            self.oracles.rejected_creation.take_if(|_| self.oracles.object.is_null())
+        {
+            Box::pin(self.perform_user_action_if_allowed(&creation)).await?;
+        }
         match oracle {
             _ if self.oracles.is_abandoned => {
                 let why = "an earlier check was skipped, so this one cannot run either. For the \
@@ -40,7 +45,7 @@ impl ScenarioRun<'_> {
                 self.skip_expectation(expectation, why);
                 Ok(())
             }
-            _ if self.oracles.is_creation_rejected && self.evidence().is_err() => {
+            _ if self.oracles.rejected_creation.is_some() && self.evidence().is_err() => {
                 let why = "the API server rejected the creation of the cluster";
                 self.skip_expectation(expectation, why);
                 Ok(())
@@ -80,7 +85,7 @@ impl ScenarioRun<'_> {
             }
             if self.user.elapsed() >= deadline {
                 let mut failure = expectation_timeout_failure(expectation, &missing);
-                failure.reason.extend(advice.objection.map(|it| format!(". {it}")));
+                failure.reason.extend(advice.objections.iter().map(|it| format!(". {it}")));
                 return Err(failure);
             }
             self.advance_time_with_observe_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
@@ -134,6 +139,8 @@ impl ScenarioRun<'_> {
             self.skip_expectation(expectation, why);
             return Ok(());
         }
+        // The manual asks the user to leave room for a backup pod, which requests a member's resources.
+        self.make_room_for(1).await?;
         let name = format!("check-{}", self.user.elapsed().as_millis());
         let backup = YamlFlowMapping::from(json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
@@ -196,9 +203,10 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn make_room_for_second_cluster(&mut self) -> StepResult {
+    /// Adds nodes until there is room for `more` pods of a member's size beside the cluster.
+    async fn make_room_for(&mut self, more: usize) -> StepResult {
         let evidence = self.evidence_with_objects()?;
-        let needed = 2 * evidence.resource.wanted as usize;
+        let needed = evidence.resource.wanted as usize + more;
         let room = evidence.objects.as_ref().map_or(needed, |it| Room::new(it).total());
         drop(evidence);
         for _ in room..needed {
@@ -212,10 +220,15 @@ impl ScenarioRun<'_> {
             (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
         json_path::remove(&mut spec, "bootstrap");
+        // An anti-affinity rule selects the pods of its own cluster by name.
+        let label = |name: &str| format!(r#""app.kubernetes.io/instance":"{name}""#);
+        let spec = spec.to_string().replace(&label(&self.scenario.cluster.name), &label(&name));
+        let spec: Value = serde_json::from_str(&spec).unwrap_or_default();
         let manifest = YamlFlowMapping::from(json!({
             "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
         }));
-        self.make_room_for_second_cluster().await?;
+        let size = self.evidence()?.resource.wanted as usize;
+        self.make_room_for(size).await?;
         self.with_api_retries(async |user, _| user.apply_manifest(&name, &manifest).await).await?;
         self.poll_until_done(expectation, async |run| {
             let new =

@@ -90,8 +90,8 @@ impl ScenarioRun<'_> {
         };
         let is_done = self.try_action_or_record_skip(action, act).await?;
         if matches!(action.row.data, Created | Recreated | RestoredIntoNewCluster) {
-            self.oracles.is_creation_rejected =
-                !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
+            let is_rejected = !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
+            self.oracles.rejected_creation = is_rejected.then(|| action.clone());
             let is_recreated = self.checks.disruptions.cluster_deleted_at.is_some();
             self.oracles
                 .manual_steps
@@ -130,7 +130,7 @@ impl ScenarioRun<'_> {
             .with_api_retries(async |user, cluster| user.read_cluster_json(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
         self.record_if_ready(observed);
-        let has_fault = !self.faults.has_no_active_faults();
+        let has_fault = self.faults.has_disturbing_fault(self.user.elapsed());
         let violations = self.oracles.check_observation(observed, has_fault, self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
         self.checks.disruptions.allowed_cluster_id_changes +=

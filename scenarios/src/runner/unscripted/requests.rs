@@ -85,7 +85,8 @@ impl ScenarioRun<'_> {
 
     pub(super) fn settled_observation(&self) -> Option<&Observation> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
-        let observed = self.last.as_ref().filter(|_| self.faults.has_no_active_faults());
+        let observed =
+            self.last.as_ref().filter(|_| !self.faults.has_disturbing_fault(self.user.elapsed()));
         observed.filter(|it| self.checks.disruptions.data_destroyed_at < Some(it.at))
     }
 

@@ -16,7 +16,10 @@ use crate::{
         oracles::durability::{DataRecoveryRequestKind::NewCluster, RevisionThatMustSurvive},
         room::{Room, local_volumes, required_label},
     },
-    client::{Cluster, KubernetesObjects, User, next_steps::read_next_steps},
+    client::{
+        Cluster, KubernetesObjects, User,
+        next_steps::{STOP_EXTERNAL_MEMBERS, read_next_steps},
+    },
     inputs::{YamlFlowMapping, placeholder::BACKUP_NAME_PLACEHOLDER},
     report::{TimelineEntrySource, run::DiagramMarkerKind},
     scenario::kubernetes_setup::{ZONE_LABEL, local_volume, node_in_zone},
@@ -34,8 +37,12 @@ impl ScenarioRun<'_> {
         if step.loses == StepLoss::AllData || deletes && step.loses == StepLoss::RecentWrites {
             self.oracles.record_etcd_data_destroyed();
         }
-        if step.reason == "JoinRefused" && step.loses == StepLoss::AllData {
-            // The clients move to the new cluster.
+        let gives_up_join = step.reason == "JoinRefused" && step.loses == StepLoss::AllData;
+        if gives_up_join || step.actions == [STOP_EXTERNAL_MEMBERS] {
+            self.record_data_destroyed();
+        }
+        if gives_up_join {
+            self.user.move_clients_to_new_cluster();
             self.track_recovery_request(NewCluster, "spec.bootstrap".to_owned(), None).await;
             self.provide(Need::StoppedExternalMembers, None, &cluster).await?;
         }
@@ -63,8 +70,9 @@ impl ScenarioRun<'_> {
                 self.annotate_and_track_request(key, &value, is_current).await
             }
             StepAction::RemoveAnnotation { key } => {
-                self.oracles.has_given_up_on_backups |= key == RESTORE_ANNOTATION
+                let has_failed = key == RESTORE_ANNOTATION
                     && self.evidence().is_ok_and(|it| it.may_backup_be_unusable());
+                self.oracles.failed_restores += u32::from(has_failed);
                 let remove = async |user: &User, it: &Cluster| {
                     user.annotate_cluster(&it.name, key, None).await
                 };
@@ -121,7 +129,6 @@ impl ScenarioRun<'_> {
             Need::RestoredCopy => return self.restore_best_copy(subject, cluster).await,
             Need::NewCluster => return self.create_cluster_again(cluster, None).await,
             Need::MetricsAccess => self.oracles.has_opened_mesh = true,
-            Need::StoppedExternalMembers => self.record_data_destroyed(),
             _ => {}
         }
         let perform = async |user: &User, it: &Cluster| match need {
@@ -158,14 +165,13 @@ impl ScenarioRun<'_> {
     }
 
     async fn restore_best_copy(&mut self, advised: Option<&str>, cluster: &Value) -> StepResult {
-        let best = self.evidence()?.best_copy(advised).cloned();
-        let Some((revision, pod)) = best.and_then(|it| Some((it.member?.revision, it.name))) else {
-            let why =
-                "no member with intact data answers, and the test cannot copy a database file";
-            self.abandon_final_checks(Need::RestoredCopy, why);
+        let claims = self.with_api_retries(async |user, it| user.read_pvc_names(&it.name).await);
+        let claims = claims.await?;
+        let Some((revision, database)) = self.find_best_copy(advised, &claims) else {
+            self.give_up_on_copies(cluster);
             return Ok(());
         };
-        let bootstrap = match self.user.save_snapshot_of(cluster.name(), &pod).await {
+        let bootstrap = match self.user.upload_copy(cluster.name(), database).await {
             Ok(bootstrap) => bootstrap,
             Err(error) => {
                 self.abandon_final_checks(Need::RestoredCopy, &error.to_string());
@@ -174,14 +180,39 @@ impl ScenarioRun<'_> {
         };
         // The advice leaves the old cluster in place. The checks follow one name, so the user deletes it.
         self.record_data_destroyed();
-        let claims = self.with_api_retries(async |user, it| user.read_pvc_names(&it.name).await);
-        let claims = claims.await?;
         self.delete_as_advised("etcdcluster", cluster.name()).await?;
         for claim in claims {
             self.delete_as_advised("pvc", &claim).await?;
         }
         let floor = RevisionThatMustSurvive { revision, because: "the saved copy had revision" };
         self.create_cluster_again(cluster, Some((bootstrap, floor))).await
+    }
+
+    /// Returns the revision and the database of the `advised` member if they are intact, or else the newest intact ones.
+    fn find_best_copy(&self, advised: Option<&str>, claims: &[String]) -> Option<(i64, Vec<u8>)> {
+        let pods = self.last.iter().flat_map(|it| it.all_pods());
+        let pods = pods.filter(|it| !self.user.pod_has_bit_flip(it));
+        let of_pods = pods.filter_map(|it| Some((&it.name, self.user.copy_database_of(&it.name)?)));
+        let of_claims = claims.iter().filter_map(|it| Some((it, self.user.copy_database_on(it)?)));
+        // The name of a PVC ends with the name of its member.
+        let is_advised = |name: &str| advised.is_some_and(|it| name.ends_with(it));
+        // A PVC without a pod may be that of an earlier cluster, so it ranks below the pods.
+        let copies = of_claims.map(|it| (false, it)).chain(of_pods.map(|it| (true, it)));
+        let best = copies.max_by_key(|(is_pod, (name, copy))| (is_advised(name), *is_pod, copy.0));
+        best.map(|(_, (_, copy))| copy)
+    }
+
+    /// Makes the user turn to the other steps. The operator cannot know that a copy is damaged before someone reads it.
+    fn give_up_on_copies(&mut self, cluster: &Value) {
+        let can_start_over =
+            read_next_steps(cluster).iter().any(|it| it.loses == StepLoss::AllData);
+        if can_start_over && self.user.world.pods().is_some() {
+            self.oracles.has_found_no_copy = true;
+            self.events.add(TimelineEntrySource::User, "user: finds no intact database".to_owned());
+        } else {
+            let why = "no volume has an intact simulated database that the test could copy";
+            self.abandon_final_checks(Need::RestoredCopy, why);
+        }
     }
 
     async fn create_cluster_again(
@@ -193,8 +224,10 @@ impl ScenarioRun<'_> {
             let stop = async |user: &User, _: &Cluster| user.delete_external_members().await;
             self.perform_advised(Need::StoppedExternalMembers.to_string(), stop).await?;
         }
+        self.user.move_clients_to_new_cluster();
         let (bootstrap, floor) = source.unzip();
         self.oracles.is_bootstrap_restore_possible = true;
+        self.oracles.has_found_no_copy = false;
         self.track_recovery_request(NewCluster, "spec.bootstrap".to_owned(), floor).await;
         let what = match &bootstrap {
             Some(it) => format!("create the cluster again from {}", json!(it["restore"]["file"])),

@@ -15,8 +15,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     with_args(
         "expect <size> members|member within <duration>",
         "the cluster has this many healthy voting members, and they agree on the member list. The \
-         EtcdCluster status must match that list. The whole spec must be in effect, unless the \
-         scenario has expected a problem since its last edit",
+         EtcdCluster status must match that list. The whole spec must be in effect, unless a line \
+         such as `expect ready is false` has passed since the last edit",
         |values| from_count(values, |count, within| Expectation::Members { count, within }),
     ),
     with_args(
@@ -130,7 +130,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     with_args(
         "expect the cluster recovers within <duration>",
         "all members agree on the member list, and a new client can write. With `follow … \
-         advice`, the user takes each needed step in `status.nextSteps`, and DURATION starts anew",
+         advice`, the user takes each needed step in `status.nextSteps`, and DURATION restarts",
         |values| from_oracle(Oracle::Recovers, values),
     ),
     with_args(

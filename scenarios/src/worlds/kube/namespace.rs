@@ -2,7 +2,7 @@
 //!
 //! Invariant: a namespace that existed before the run is never deleted. Only the run's own objects are removed from it.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{
     adapter::{Adapter, api_resource_for_cluster_kind},
@@ -26,7 +26,7 @@ pub(crate) struct ScenarioNamespace {
     kube: Client,
     pub(crate) name: String,
     is_temporary: bool,
-    preexisting_pvc_uids: BTreeSet<String>,
+    preexisting_pvcs: BTreeMap<String, String>,
 }
 
 impl ScenarioNamespace {
@@ -46,7 +46,7 @@ impl ScenarioNamespace {
         })?;
         let is_temporary = existing_name.is_none();
         let mut namespace =
-            Self { kube: kube.clone(), name, is_temporary, preexisting_pvc_uids: BTreeSet::new() };
+            Self { kube: kube.clone(), name, is_temporary, preexisting_pvcs: BTreeMap::new() };
         // A new namespace has no PVCs. Also, an error from here on would leave it behind.
         if is_temporary {
             return Ok(namespace);
@@ -54,12 +54,12 @@ impl ScenarioNamespace {
         let doing = format!("list the PVCs in namespace {}", namespace.name);
         let pvcs = namespace.pvc_uids_and_names().await;
         let pvcs = pvcs.map_err(|error| kube_setup_error(&doing, &error))?;
-        namespace.preexisting_pvc_uids = pvcs.into_iter().map(|(uid, _)| uid).collect();
+        namespace.preexisting_pvcs = pvcs.into_iter().collect();
         Ok(namespace)
     }
 
-    /// Fails if the namespace already has an EtcdCluster named `cluster`, which the run would mistake for its own and
-    /// delete.
+    /// Fails if the namespace already has an EtcdCluster named `cluster`, or its PVCs. The run would mistake them
+    /// for its own, and delete them.
     pub(crate) async fn check_cluster_name_is_free(
         &self,
         cluster: &str,
@@ -69,7 +69,18 @@ impl ScenarioNamespace {
             return Ok(());
         }
         let why = match cluster_api(self.kube.clone(), &self.name, adapter).get(cluster).await {
-            Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
+            Err(kube::Error::Api(status)) if status.code == 404 => {
+                let is_of_member = |name: &&String| {
+                    name.rsplit_once('-').is_some_and(|(it, _)| it == format!("data-{cluster}"))
+                };
+                let Some(pvc) = self.preexisting_pvcs.values().find(is_of_member) else {
+                    return Ok(());
+                };
+                format!(
+                    "PVC {pvc} may have the data of an earlier cluster. Delete it, or choose \
+                     another namespace"
+                )
+            }
             Err(error) => format_error_chain(&error),
             Ok(_) => format!(
                 "an etcd cluster named `{cluster}` already exists there. Choose another \
@@ -139,7 +150,7 @@ impl ScenarioNamespace {
         for (uid, name) in self.pvc_uids_and_names().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
-            if !self.preexisting_pvc_uids.contains(&uid)
+            if !self.preexisting_pvcs.contains_key(&uid)
                 && pvc_owners.iter().chain([&cluster]).any(is_named)
             {
                 ignore_not_found(claims.delete(&name, &DeleteParams::default()).await)?;

@@ -42,15 +42,19 @@ impl Partitions {
 
     async fn end(self, id: u64) -> WorldResult {
         self.faults.lock().remove(id);
-        self.commands.run(HostFaultCommand::Heal, &self.env).await?;
-        self.faults.lock().forget_links();
         self.cut_new_links().await
     }
 
     async fn cut_new_links(self) -> WorldResult {
         let pods = self.dialer.pods_with_ips();
         let addresses: Vec<_> = pods.iter().map(|(pod, ip)| (pod.name_any(), *ip)).collect();
-        let changes = self.faults.lock().update(&addresses);
+        let mut changes = self.faults.lock().update(&addresses);
+        // Another pod may get the address of a deleted one, so its links are healed too.
+        if changes.iter().any(|it| it.old.is_cut && !it.new.is_cut) {
+            self.commands.run(HostFaultCommand::Heal, &self.env).await?;
+            self.faults.lock().forget_links();
+            changes = self.faults.lock().update(&addresses);
+        }
         let node_of = |address| {
             pods.iter().find(|(_, ip)| *ip == address)?.0.spec.as_ref()?.node_name.clone()
         };

@@ -8,7 +8,6 @@ use etcd_client::proto::{
     PbHashRequest, PbHashResponse, PbMaintenanceService, PbMoveLeaderRequest, PbMoveLeaderResponse,
     PbSnapshotRequest, PbSnapshotResponse, PbStatusRequest, PbStatusResponse,
 };
-use sha2::{Digest as _, Sha256};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -106,13 +105,8 @@ impl PbMaintenanceService for GrpcApi {
         self.map_auth_error_for_maintenance_rpc(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         self.server.with_member_mut(|member, _| member.commit_database());
-        let (mut state, version) = self.server.with_member(|member| {
-            let version = member.version_quirks().tells_storage.then(|| member.version());
-            let file = database_file::encode_database(member.state(), version);
-            (file, version.map_or_else(String::new, |it| it.to_cluster_version().to_string()))
-        });
-        let checksum = Sha256::digest(&state);
-        state.extend_from_slice(&checksum);
+        let (state, version) = self.server.with_member(database_file::encode_snapshot_file);
+        let version = version.map_or_else(String::new, |it| it.to_cluster_version().to_string());
         let total = state.len();
         let chunks = state.chunks(SNAPSHOT_CHUNK_BYTES).enumerate().map(|(index, chunk)| {
             let sent = (index * SNAPSHOT_CHUNK_BYTES + chunk.len()).min(total);

@@ -29,6 +29,7 @@ pub(super) struct RecoveryOption {
     loses: StepLoss,
     /// What the goal and the manual steps ask for. It precedes the approvals.
     manual_actions: Vec<StepAction>,
+    is_in_message: bool,
 }
 
 pub(super) enum Step {
@@ -66,6 +67,7 @@ impl RecoveryOption {
             steps,
             loses: StepLoss::RecentWrites,
             manual_actions: Vec::new(),
+            is_in_message: true,
         }
     }
 
@@ -78,12 +80,18 @@ impl RecoveryOption {
         Self { manual_actions: actions.into_iter().collect(), ..self }
     }
 
-    fn to_next_step(&self) -> NextStep {
+    /// The next steps list every last resort, but the message names only those that are likely to be needed.
+    pub(super) fn shown_in_message_if(self, is_in_message: bool) -> Self {
+        Self { is_in_message, ..self }
+    }
+
+    fn to_next_step(&self, only_if: Option<&str>) -> NextStep {
         let approvals = self.steps.iter().filter_map(|step| match step {
             Step::Approve { approval, .. } => Some(approval.action()),
             Step::Manual(_) => None,
         });
-        NextStep::new(&self.goal, self.loses, self.manual_actions.iter().cloned().chain(approvals))
+        let goal = only_if.map_or_else(|| self.goal.clone(), |it| format!("{}, {it}", self.goal));
+        NextStep::new(goal, self.loses, self.manual_actions.iter().cloned().chain(approvals))
     }
 
     /// Names the steps' purpose, for an option whose consequence mentions another action.
@@ -94,9 +102,10 @@ impl RecoveryOption {
 
 impl Advice {
     /// Renders the advice as one paragraph. It starts in lower case, so that it can continue a sentence.
-    pub(super) fn render(self) -> RecoveryAdvice {
+    pub(super) fn render(mut self) -> RecoveryAdvice {
         let (mut sentences, mut approvals) = (self.problem, Vec::new());
-        let options = self.options.iter().map(RecoveryOption::to_next_step).collect();
+        let options = self.options.iter().map(|it| it.to_next_step(self.only_if)).collect();
+        self.options.retain(|it| it.is_in_message);
         let has_choice = self.options.len() > 1;
         let lead_in = self.only_if.map(|it| format!("{it}, ")).unwrap_or_default();
         sentences.extend(has_choice.then(|| format!("{lead_in}read all options and choose one")));

@@ -48,9 +48,10 @@ pub(super) fn advice_for_total_loss(
         let former = option_to_restore_from_former_member(identity, observed);
         let has_restore_failed =
             observed.status.restore.as_ref().is_some_and(|it| it.phase != RestorePhase::Completed);
-        let start_over = (is_unused || !has_backup || has_restore_failed)
-            .then(|| option_to_start_over(identity, observed, is_unused));
-        let other = former.filter(|_| !is_unused).into_iter().chain(start_over);
+        let has_no_source = former.is_none() && (!has_backup || has_restore_failed);
+        let start_over = option_to_start_over(identity, observed, is_unused)
+            .shown_in_message_if(is_unused || has_no_source);
+        let other = former.filter(|_| !is_unused).into_iter().chain([start_over]);
         if !observed.status.kept_volumes.is_empty() {
             problem.push(KEPT_VOLUMES_HINT.to_owned());
         }
@@ -59,7 +60,7 @@ pub(super) fn advice_for_total_loss(
     let copy = option_to_restore_from_learner(identity, observed, learner);
     let stored = highest_revision_in_backup_store(observed)
         .filter(|_| is_newest_archived_revision_known(observed));
-    let options = match (learner.revision, stored) {
+    let mut options = match (learner.revision, stored) {
         _ if !has_backup => vec![copy],
         (Some(copied), Some(stored)) if copied <= stored => vec![restore, copy],
         (Some(_), Some(_)) => vec![copy, restore],
@@ -68,6 +69,8 @@ pub(super) fn advice_for_total_loss(
             vec![copy, restore]
         }
     };
+    // The learner's copy may prove damaged.
+    options.push(option_to_start_over(identity, observed, false).shown_in_message_if(false));
     Advice { problem, only_if, options }
 }
 

@@ -120,10 +120,12 @@ fn option_to_delete_pvcs(identity: &ClusterIdentity, ordinals: &[u32]) -> Recove
         format!("delete the data once, while this message is shown: {deletions}"),
         "run the restore command that appears here".to_owned(),
     ];
+    let safeguards = [Need::BackupOutsideZone, Need::RetainedVolumes].map(Need::action);
+    let deletions = ordinals.iter().map(|it| StepAction::delete("pvc", identity.pvc_name(*it)));
     RecoveryOption::new(
         "restore a backup, only if you cannot add a node",
         "writes that no backup has will be lost",
         steps.map(Step::Manual),
     )
-    .with_actions(ordinals.iter().map(|it| StepAction::delete("pvc", identity.pvc_name(*it))))
+    .with_actions(safeguards.into_iter().chain(deletions))
 }

@@ -175,8 +175,8 @@ impl CampaignSummary<'_> {
             shards.map(|it| format!("incomplete results: {it}")).collect();
         if self.tally.runs == 0 && self.options.lasting.is_some() {
             problems.push(NOTHING_TESTED_MESSAGE.to_owned());
-        } else if self.verdict == Verdict::Undecided && self.tally.has_decided_nothing() {
-            problems.push("no run has completed its final checks. Run more seeds".to_owned());
+        } else if self.verdict == Verdict::Undecided && self.tally.has_decided_too_little() {
+            problems.push("a quarter of the runs or more skipped their final checks".to_owned());
         }
         let sections = self.tally.coverage.coverage_by_category();
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();

@@ -3,7 +3,10 @@
 //! Invariant: a label alone identifies neither, because other etcd operators use the same one.
 
 use chaos::{adapter::Adapter, inspect::format_error_chain, world::WorldSetupError};
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{EnvVar, Pod},
+};
 use kube::{Api, Client, ResourceExt, api::ListParams, core::Selector};
 
 use crate::worlds::{kube::kube_setup_error, world_setup_error};
@@ -27,6 +30,7 @@ impl OperatorDeployment {
     pub(super) async fn find(
         kube: &Client,
         named: Option<&(String, String)>,
+        run_namespace: &str,
         adapter: Option<&Adapter>,
     ) -> Result<Option<Self>, WorldSetupError> {
         if let Some((namespace, name)) = named {
@@ -44,6 +48,7 @@ impl OperatorDeployment {
             Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
         let mut found = found.map_err(|it| kube_setup_error(&operation, &it))?.items;
         found.retain(|it| adapter.is_some() || runs_own_operator(it));
+        found.retain(|it| may_watch(it, run_namespace));
         match &found[..] {
             [only] => Self::new(only).map(Some),
             [] if adapter.is_none() => Ok(None),
@@ -81,10 +86,23 @@ impl OperatorDeployment {
     }
 }
 
-fn runs_own_operator(deployment: &Deployment) -> bool {
+fn find_variable<'a>(deployment: &'a Deployment, name: &str) -> Option<&'a EnvVar> {
     let pod = deployment.spec.iter().filter_map(|it| it.template.spec.as_ref());
     let mut variables = pod.flat_map(|it| &it.containers).flat_map(|it| it.env.iter().flatten());
-    variables.any(|it| it.name == OWN_OPERATOR_VARIABLE)
+    variables.find(|it| it.name == name)
+}
+
+fn runs_own_operator(deployment: &Deployment) -> bool {
+    find_variable(deployment, OWN_OPERATOR_VARIABLE).is_some()
+}
+
+/// A `WATCH_NAMESPACE` without a value takes the Deployment's own namespace from the downward API.
+fn may_watch(deployment: &Deployment, namespace: &str) -> bool {
+    find_variable(deployment, "WATCH_NAMESPACE").is_none_or(|variable| {
+        let own = variable.value_from.as_ref().and(deployment.metadata.namespace.as_ref());
+        let watched = variable.value.as_ref().or(own).filter(|it| !it.is_empty());
+        watched.is_none_or(|list| list.split(',').any(|it| it.trim() == namespace))
+    })
 }
 
 /// Returns the name of a pod that may be a running operator, with which a second one would compete.

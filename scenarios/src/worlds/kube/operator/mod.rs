@@ -59,7 +59,8 @@ impl RunningOperator {
         if *choice == OperatorChoice::Deployed {
             check_crd_installed(&connection.kube, namespace, adapter).await?;
             let named = connection.options.deployment.as_ref();
-            let deployment = OperatorDeployment::find(&connection.kube, named, adapter).await?;
+            let deployment =
+                OperatorDeployment::find(&connection.kube, named, namespace, adapter).await?;
             return DeployedOperator::watch(&connection.kube, deployment).await.map(Self::Deployed);
         }
         if let Some(pod) = find_any_operator_pod(&connection.kube).await? {
@@ -208,6 +209,13 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     let name = crd.metadata.name.clone().unwrap_or_default();
     let doing = format!("install the CRD {name}");
     let failed = |error: kube::Error| kube_setup_error(&doing, &error);
+    let installed = crds.get_opt(&name).await.map_err(failed)?;
+    let revision = operator::api::CRD_REVISION_ANNOTATION;
+    if installed.is_some_and(|it| !kube::ResourceExt::annotations(&it).contains_key(revision)) {
+        let why = "the installed CRD has no revision, so it may belong to another etcd operator. \
+            Use another cluster";
+        return Err(world_setup_error(&doing, why));
+    }
     let params = PatchParams::apply("scenarios").force();
     crds.patch(&name, &params, &Patch::Apply(&crd)).await.map_err(failed)?;
     let established = async {
