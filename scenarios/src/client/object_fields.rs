@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 pub(crate) struct FlattenedObjectFields(BTreeMap<String, String>);
 
 /// Labels and annotations whose keys have these prefixes are ignored when two clusters' objects are compared. They hold
-/// hashes, revisions or the operator's bookkeeping.
-const IGNORED_METADATA_KEY_PREFIXES: [&str; 3] =
-    ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
+/// hashes, revisions, or the bookkeeping of the operator and of the user's tools.
+const IGNORED_METADATA_KEY_PREFIXES: [&str; 4] =
+    ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/", "velero.io/"];
 
 /// Fields that are ignored when two clusters' objects are compared, because Kubernetes assigns them or they are
 /// immutable.
