@@ -311,7 +311,7 @@ actions:
     irreversible: true
 
 # Scenario prefixes that reach the planner rules and actions that random operations hit less than once in 500 seeds. One seed
-# in ten starts with a prefix. A test runs each and checks that it reaches its targets.
+# in ten that is not routine starts with a prefix. A test runs each and checks that it reaches its targets.
 prefixes:
   - reaches: break a startup deadlock of new members
     spec: {size: 5, version: "3.5.21"}

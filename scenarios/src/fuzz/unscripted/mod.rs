@@ -9,6 +9,7 @@ mod episode;
 mod fairness;
 mod operations;
 mod prefix;
+mod routine;
 mod scarcity;
 mod spec;
 #[cfg(test)]
@@ -47,6 +48,9 @@ use crate::{
 /// likely it is that a third operation comes in between.
 const FEW_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
 
+/// The probability that a scenario is a [`routine`] one.
+const ROUTINE_PROBABILITY: f64 = 0.4;
+
 /// The probability of zonal volumes in place of the drawn topology. They are the rule in a cloud.
 const EXTRA_ZONES_PROBABILITY: f64 = 0.2;
 
@@ -57,16 +61,20 @@ const CLIENT_ACTION_PROBABILITY: f64 = 0.15;
 #[must_use]
 pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let seed = Seed(seed).derive("unscripted");
-    let environment = environment::random_environment(seed);
-    let mut surroundings =
-        KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
-    if seed.stream("zones").random_bool(EXTRA_ZONES_PROBABILITY) {
-        surroundings.places.volumes = VolumeTopology::Zone;
-    }
-    let mut generator = UnscriptedGenerator::new(seed, kinds, &mut surroundings);
+    let is_routine = seed.stream("routine").random_bool(ROUTINE_PROBABILITY);
+    let (mut generator, mut surroundings) = if is_routine {
+        UnscriptedGenerator::for_routine(seed, kinds)
+    } else {
+        let mut surroundings = random_surroundings(seed);
+        (UnscriptedGenerator::new(seed, kinds, &mut surroundings), surroundings)
+    };
+    let push_operations = match is_routine {
+        true => UnscriptedGenerator::push_routine_tasks,
+        false => UnscriptedGenerator::push_random_operations,
+    };
     let mut steps = vec![
         generator.build_step("create", UnscriptedGenerator::push_cluster_creation_phase),
-        generator.build_step("overlapping operations", UnscriptedGenerator::push_random_operations),
+        generator.build_step("overlapping operations", push_operations),
         generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase),
     ];
     steps[0].instructions.extend(random_client_actions(&mut seed.stream("clients")));
@@ -85,6 +93,16 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
         finally: vec![Expectation::NoViolation],
     };
     maybe_add_other_tenant_clusters(scenario, seed)
+}
+
+fn random_surroundings(seed: Seed) -> KubernetesSetup {
+    let environment = environment::random_environment(seed);
+    let mut surroundings =
+        KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
+    if seed.stream("zones").random_bool(EXTRA_ZONES_PROBABILITY) {
+        surroundings.places.volumes = VolumeTopology::Zone;
+    }
+    surroundings
 }
 
 fn random_client_actions(random: &mut SmallRng) -> Vec<Instruction> {
@@ -130,7 +148,7 @@ impl UnscriptedGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &mut KubernetesSetup) -> Self {
         let is_tainted = surroundings.environment.tainted;
         let mut spec =
-            SpecGenerator::with_random_initial_spec(&mut seed.stream("spec"), is_tainted);
+            SpecGenerator::with_random_initial_spec(&mut seed.stream("spec"), is_tainted, |_| true);
         let prefix =
             prefix::maybe_choose_scenario_prefix(&mut seed.stream("prefix"), kinds, &mut spec);
         if prefix.is_none() {

@@ -195,16 +195,21 @@ impl UnscriptedGenerator {
         let value =
             entry.valid.choose(&mut self.random).filter(|_| self.spec_has_all_fields(&entry.needs));
         let Some(value) = value else { return false };
-        let mut values = vec![SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.clone())];
         if entry.pod {
             let pods = self.state.size.unwrap_or(0).max(1);
-            values.push(SlotValue::Number(self.random.random_range(0..pods)));
+            let pod = SlotValue::Number(self.random.random_range(0..pods));
+            let values = [SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.clone()), pod];
             return self.push_if_valid(generic::ANNOTATE_POD.to_instruction_with_args(values));
         }
         if entry.needs.iter().any(|path| path == "backup.store") {
             self.maybe_corrupt_backup();
         }
+        self.try_push_annotation(key, value)
+    }
+
+    pub(super) fn try_push_annotation(&mut self, key: &'static str, value: &str) -> bool {
         self.annotations.insert(key);
+        let values = [SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.to_owned())];
         self.push_if_valid(generic::ANNOTATE_CLUSTER.to_instruction_with_args(values))
     }
 
@@ -268,7 +273,7 @@ impl UnscriptedGenerator {
         choose_weighted(&mut self.random, &faults, |it| it.definition().probability)
     }
 
-    fn try_push_namespace_restore(&mut self) -> bool {
+    pub(super) fn try_push_namespace_restore(&mut self) -> bool {
         // A restored cluster would use its `spec.bootstrap` again, whose source may be gone.
         if self.spec.has_field("bootstrap") {
             return false;

@@ -74,8 +74,12 @@ impl SpecGenerator {
         Self::new(json!({"size": 3, "version": "3.6.16", "storage": storage}), random, is_editable)
     }
 
-    pub(super) fn with_random_initial_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
-        let mut spec = Self::new(json!({"storage": {"size": "1Gi"}}), random, |_| true);
+    pub(super) fn with_random_initial_spec(
+        random: &mut SmallRng,
+        needs_toleration: bool,
+        is_editable: fn(&str) -> bool,
+    ) -> Self {
+        let mut spec = Self::new(json!({"storage": {"size": "1Gi"}}), random, is_editable);
         for path in ["size", "version", "storage.retentionPolicy"] {
             let field = INPUT_TABLE.fields_under(path).take(1).collect();
             spec.try_set_random_values(field, FirstCreation, random);
@@ -197,6 +201,11 @@ impl SpecGenerator {
                 }
             }
         })
+    }
+
+    /// Merges `patch` into the spec if that change is allowed. Returns what has changed, if anything.
+    pub(super) fn edit_with_patch(&mut self, patch: &Value) -> Option<YamlFlowMapping> {
+        self.edit_as_patch(|spec| _ = spec.apply_merge_patch_if_allowed(patch, Always))
     }
 
     /// Returns a patch that reverts the last edit, or `None` if reverting is not allowed, as for an immutable field.
