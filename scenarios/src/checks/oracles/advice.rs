@@ -185,7 +185,9 @@ impl ClusterEvidence<'_> {
             "Restoring" => unless(self.may_restore_fail(), "the backup can be restored"),
             "JoinRefused" => unless(self.is_join_impossible(), "the cluster can be joined"),
             "EarlierClusterKept" => {
-                unless(self.may_earlier_cluster_lack_data(), "the old volumes have the data")
+                let may_lack =
+                    self.may_earlier_cluster_lack_data() || self.oracles.has_found_no_copy;
+                unless(may_lack, "the old volumes have the data")
             }
             _ if self.observed.all_pods().any(has_copy) => Some("a volume has the data"),
             _ => {
