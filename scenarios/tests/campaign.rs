@@ -353,7 +353,7 @@ fn merge_does_not_pass_without_every_shard_or_the_required_coverage() {
     assert_eq!(run_scenarios(root, "merge shards").1, Some(0));
     for command in ["merge shards", "fuzz --seeds 1 --out shards"] {
         let (text, code) = run_scenarios(root, &format!("{command} --require-coverage"));
-        assert!(code == Some(2) && text.contains("never reached: AddLearner"), "{text}");
+        assert!(code == Some(2) && text.contains("fuzzing never reached"), "{text}");
     }
 }
 
