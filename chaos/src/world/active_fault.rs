@@ -44,7 +44,7 @@ pub enum FaultState {
     NoEffect,
     /// The fault has not taken effect yet. For example, it waits for a call of the operator.
     Waiting,
-    /// What the fault acted on is gone, such as a paused process that was killed.
+    /// The target of the fault is gone, such as a paused process that was killed.
     EndedEarly,
 }
 

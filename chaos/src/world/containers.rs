@@ -6,7 +6,7 @@ use simulator::{kubernetes::runtime::ContainerId, runtime::SimRuntime};
 
 use super::{NAMESPACE, Volume};
 
-/// What a bit flip writes first if the simulated database is empty, because the flip needs a row to corrupt.
+/// The key and value that a bit flip writes first if the simulated database is empty, because the flip needs a row to corrupt.
 const BIT_FLIP_TARGET: (&str, &str) = ("scenarios/bit-flip", "0");
 
 /// A running etcd member, as seen without asking it over the network.

@@ -87,7 +87,7 @@ fn may_be_copy_from_other_namespace(
         }
 }
 
-/// What blocks an adoption, and the user's options.
+/// The reason why an adoption is blocked, and the user's options.
 type Obstacle = (String, Vec<NextStep>);
 
 fn why_volumes_cannot_be_adopted(desired: &Desired, observed: &Observed) -> Option<Obstacle> {

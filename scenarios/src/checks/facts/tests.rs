@@ -1,3 +1,5 @@
+//! Tests of the checks that compare the operator's actions with the harness's own facts.
+
 use std::sync::Arc;
 
 use chaos::{

@@ -32,7 +32,7 @@ const REPAIRS: [(&[&str], &[&str]); 3] = [
     (&["OOMKilled"], &["resources", "env"]),
 ];
 
-/// What can repair a full database. It is in the configuration files, so no field of the pod template changes.
+/// The setting that can repair a full database. It is in the configuration files, not in the pod template.
 const QUOTA_SETTING: &str = "quota-backend-bytes";
 
 /// The reasons of conditions whose repair needs all of the latest spec.

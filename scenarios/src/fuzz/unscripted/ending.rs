@@ -30,7 +30,7 @@ const REPLACEMENT_TIMEOUT_SECS: u64 = 45 * 60;
 const NODE_FAULT_NAME: &str = "switch off the node of";
 const LONGEST_FAULT_SECS: u64 = 24 * 3600;
 
-/// What the operator gets before the final checks. In each, the user adds a node only if there is no room without it.
+/// The conditions under which the final checks run. In each, the user adds a node only if there is no room without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     /// Every fault is healed.

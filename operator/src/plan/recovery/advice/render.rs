@@ -27,7 +27,7 @@ pub(super) struct RecoveryOption {
     purpose: &'static str,
     steps: Vec<Step>,
     loses: StepLoss,
-    /// What the goal and the manual steps ask for. It precedes the approvals.
+    /// The actions that the user must take before the approvals.
     manual_actions: Vec<StepAction>,
     is_in_message: bool,
 }

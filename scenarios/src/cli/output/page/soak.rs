@@ -32,7 +32,7 @@ pub(crate) struct SoakSample {
 #[serde(transparent)]
 pub(crate) struct SoakSamples(Vec<SoakSample>);
 
-/// What happened when in a soak run.
+/// The timeline of a soak run.
 pub(crate) struct SoakTimeline<'a> {
     pub(crate) samples: &'a [SoakSample],
     pub(crate) resumes: Vec<Duration>,
