@@ -54,6 +54,11 @@ impl<'a> Room<'a> {
         self.0.iter().map(|(_, count)| count).sum()
     }
 
+    /// Returns how many members fit on the node `name`, if it is usable.
+    pub(crate) fn on_node(&self, name: &str) -> Option<usize> {
+        self.0.iter().find(|(node, _)| node.name() == name).map(|(_, count)| *count)
+    }
+
     /// Returns the zone with the least room, if the nodes have zones.
     pub(crate) fn tightest_zone(&self) -> Option<&'a str> {
         self.by_domain(ZONE_LABEL).into_iter().min_by_key(|(_, room)| *room)?.0

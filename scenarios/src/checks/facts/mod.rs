@@ -9,10 +9,12 @@
 //! | [`window`] | a waiting edit reaches a pod only to repair it |
 //! | [`refusal`] | a refused request or edit removes no member later |
 //! | [`cycles`] | no member is added and removed again and again |
+//! | [`displacement`] | a new member does not keep a voter from its node |
 
 mod backups;
 mod conditions;
 mod cycles;
+mod displacement;
 mod placement;
 mod refusal;
 #[cfg(test)]
@@ -36,8 +38,9 @@ const PLACEMENT_RULE: &str = "the operator does not weaken the placement of the 
 const WINDOW_RULE: &str = "a waiting edit reaches a pod only to repair it";
 const REFUSAL_RULE: &str = "a refused change removes no member later";
 const CYCLE_RULE: &str = "no member is added and removed three times without a fault";
+const DISPLACEMENT_RULE: &str = "a new member does not keep a voter from its node";
 
-pub(crate) const FACT_RULES: [&str; 7] = [
+pub(crate) const FACT_RULES: [&str; 8] = [
     READY_RULE,
     AVAILABLE_RULE,
     BACKED_UP_RULE,
@@ -45,6 +48,7 @@ pub(crate) const FACT_RULES: [&str; 7] = [
     WINDOW_RULE,
     REFUSAL_RULE,
     CYCLE_RULE,
+    DISPLACEMENT_RULE,
 ];
 
 /// The rules whose deadline a correct operator can miss on an overloaded host.
@@ -100,6 +104,7 @@ pub(crate) struct FactChecks {
     window: window::WindowCheck,
     refusal: refusal::RefusalCheck,
     cycles: cycles::CycleCheck,
+    displacement: displacement::DisplacementCheck,
 }
 
 impl FactChecks {
@@ -128,6 +133,7 @@ impl FactChecks {
             (WINDOW_RULE, self.window.check(facts)),
             (REFUSAL_RULE, self.refusal.check(facts)),
             (CYCLE_RULE, self.cycles.check(facts)),
+            (DISPLACEMENT_RULE, self.displacement.check(facts)),
         ];
         let violation = |(invariant, evidence): (_, Option<String>)| {
             Some(Violation { invariant, at: observed.at, evidence: evidence? })

@@ -231,3 +231,24 @@ fn the_third_removal_of_a_new_member_is_a_violation() {
     });
     assert_eq!(broken, [None, None, Some(CYCLE_RULE)]);
 }
+
+#[test]
+fn a_new_member_on_the_only_node_of_an_unschedulable_voter_is_a_violation() {
+    for (node, broken) in [("node-1", Some(DISPLACEMENT_RULE)), ("node-3", None)] {
+        let mut example = Example::new();
+        let required = json!({"requiredDuringSchedulingIgnoredDuringExecution": [{}]});
+        Arc::make_mut(&mut example.objects.cluster)["spec"]["podTemplate"] =
+            json!({"affinity": {"podAntiAffinity": required}});
+        example.resource().member_names = (0..3).map(|it| (it + 1, format!("demo-{it}"))).collect();
+        assert_eq!(example.broken_rule_within(1), None);
+
+        let pods = &mut example.observed.pods;
+        pods[1] = ObservedPod { name: "demo-1".into(), ..ObservedPod::default() };
+        pods.push(ObservedPod {
+            name: "demo-3".into(),
+            node: node.into(),
+            ..ObservedPod::default()
+        });
+        assert_eq!(example.broken_rule_within(100), broken);
+    }
+}

@@ -151,6 +151,11 @@ impl ClusterEvidence<'_> {
     fn objection_to_new_node(&self, step: &NextStep) -> Option<Objection> {
         let room = Room::new(self.objects.as_ref()?);
         let size = self.resource.wanted as usize;
+        // A new node would also free a repair that wrongly waits for one.
+        let voters = self.observed.newest_voter_ids().map_or(size, |it| it.len());
+        if self.has_quorum() && voters < size.min(room.total()) {
+            return Some("the nodes have room for another voter");
+        }
         let has_old_volume = |pod: &ObservedPod| {
             let class = self.resource.storage_class.as_ref();
             pod.volume_going

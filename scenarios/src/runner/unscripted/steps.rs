@@ -184,22 +184,18 @@ impl ScenarioRun<'_> {
         for claim in claims {
             self.delete_as_advised("pvc", &claim).await?;
         }
-        let floor = RevisionThatMustSurvive { revision, because: "the saved copy had revision" };
+        let floor = RevisionThatMustSurvive { revision, because: "an intact copy had revision" };
         self.create_cluster_again(cluster, Some((bootstrap, floor))).await
     }
 
-    /// Returns the revision and the database of the `advised` member if they are intact, or else the newest intact ones.
     fn find_best_copy(&self, advised: Option<&str>, claims: &[String]) -> Option<(i64, Vec<u8>)> {
         let pods = self.last.iter().flat_map(|it| it.all_pods());
         let pods = pods.filter(|it| !self.user.pod_has_bit_flip(it));
-        let of_pods = pods.filter_map(|it| Some((&it.name, self.user.copy_database_of(&it.name)?)));
-        let of_claims = claims.iter().filter_map(|it| Some((it, self.user.copy_database_on(it)?)));
-        // The name of a PVC ends with the name of its member.
-        let is_advised = |name: &str| advised.is_some_and(|it| name.ends_with(it));
-        // A PVC without a pod may be that of an earlier cluster, so it ranks below the pods.
-        let copies = of_claims.map(|it| (false, it)).chain(of_pods.map(|it| (true, it)));
-        let best = copies.max_by_key(|(is_pod, (name, copy))| (is_advised(name), *is_pod, copy.0));
-        best.map(|(_, (_, copy))| copy)
+        let of_pods =
+            pods.filter_map(|it| Some((&*it.name, self.user.copy_database_of(&it.name)?)));
+        let of_claims =
+            claims.iter().filter_map(|it| Some((&**it, self.user.copy_database_on(it)?)));
+        choose_copy(of_pods.collect(), of_claims.collect(), advised)
     }
 
     /// Makes the user turn to the other steps. The operator cannot know that a copy is damaged before someone reads it.
@@ -245,10 +241,42 @@ impl ScenarioRun<'_> {
     }
 }
 
+/// The name of a pod or PVC, with the revision and the database that it has.
+type DatabaseCopy<'a> = (&'a str, (i64, Vec<u8>));
+
+/// Returns the revision of the newest copy, and the database of the `advised` member if it is intact, or else the newest.
+/// Advice that names a stale copy therefore loses writes that must survive.
+fn choose_copy<'a>(
+    of_pods: Vec<DatabaseCopy<'a>>,
+    of_claims: Vec<DatabaseCopy<'a>>,
+    advised: Option<&str>,
+) -> Option<(i64, Vec<u8>)> {
+    // The name of a PVC ends with the name of its member.
+    let is_advised = |name: &str| advised.is_some_and(|it| name.ends_with(it));
+    // A PVC without a pod may be that of an earlier cluster, so it ranks below the pods.
+    let newest = of_pods.iter().map(|(_, copy)| copy.0).max();
+    let copies = of_claims.into_iter().map(|it| (false, it));
+    let copies = copies.chain(of_pods.into_iter().map(|it| (true, it)));
+    let best = copies.max_by_key(|(is_pod, (name, copy))| (is_advised(name), *is_pod, copy.0));
+    best.map(|(_, (_, (revision, database)))| (revision.max(newest.unwrap_or(0)), database))
+}
+
 /// Returns the zone of the volume that `pod` mounts, if it is bound to one.
 fn zone_of_volume<'a>(objects: &'a KubernetesObjects, pod: &str) -> Option<&'a str> {
     let mounts = objects.pods.iter().find(|it| it.name() == pod)?.items("/spec/volumes");
     let claim = mounts.iter().find_map(|it| it["persistentVolumeClaim"]["claimName"].as_str())?;
     let mut volumes = objects.volumes.iter().filter(|it| it["status"]["phase"] == "Bound");
     required_label(volumes.find(|it| it["spec"]["claimRef"]["name"] == claim)?, ZONE_LABEL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_revision_must_survive_even_if_the_advice_names_a_stale_copy() {
+        let pods = || vec![("demo-0", (9, vec![0])), ("demo-1", (5, vec![1]))];
+        assert_eq!(choose_copy(pods(), Vec::new(), Some("demo-1")), Some((9, vec![1])));
+        assert_eq!(choose_copy(pods(), Vec::new(), None), Some((9, vec![0])));
+    }
 }
