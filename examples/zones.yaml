@@ -18,6 +18,7 @@ spec:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
         whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor # a tainted node in another zone must not count as an empty zone
         labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}
     affinity:
       podAntiAffinity:

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "45"
+    etcd.etcd.io/crd-revision: "46"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1543,6 +1543,12 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              replaceMemberAfter:
+                description: |-
+                  How long a voter may be down before the operator replaces it, such as 2h, or Never. Defaults to 30m. The operator
+                  replaces it only if the cluster has quorum and a successor has room, and retains its volume. A string.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
               resources:
                 description: |-
                   Resource requests and limits of each member's container. A memory limit also sets GOMEMLIMIT, to
@@ -1866,8 +1872,8 @@ spec:
                 type: array
               failureTolerance:
                 description: >-
-                  How many nodes and zones can fail without a loss of quorum. It keeps its value
-                  while members are added or replaced.
+                  How many nodes and zones can fail without a loss of quorum, with the current
+                  voters.
                 nullable: true
                 properties:
                   nodes:
@@ -2019,10 +2025,72 @@ spec:
                   - role
                   type: object
                 type: array
+              membershipChange:
+                description: >-
+                  Progress of adding, removing or replacing members. Absent while the members
+                  match the spec.
+                nullable: true
+                properties:
+                  misplacedVolumes:
+                    description: |-
+                      UIDs of the PersistentVolumeClaims of new members that were scheduled where they lower that tolerance. After
+                      two, the operator accepts any placement.
+                    items:
+                      type: string
+                    type: array
+                  replaceAt:
+                    description: >-
+                      Time at which the operator replaces a voter that is down, if its successor has
+                      room.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  tolerance:
+                    default:
+                      nodes: 0
+                    description: Failure tolerance from before the change, which the operator tries to keep.
+                    properties:
+                      nodes:
+                        default: 0
+                        description: Number of nodes that can fail.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      zones:
+                        description: |-
+                          Number of zones that can fail. Absent unless the operator can read the label `topology.kubernetes.io/zone` of
+                          every member's node.
+                        format: int64
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  unscheduled:
+                    description: New member that found no node or volume. It joins etcd once it has both.
+                    nullable: true
+                    properties:
+                      message:
+                        default: ""
+                        description: Reason why the pod could not run.
+                        type: string
+                      name:
+                        default: ""
+                        description: Name of the member and of its pod.
+                        type: string
+                    type: object
+                  voters:
+                    default: 0
+                    description: >-
+                      Highest number of voters that the cluster has had during the change, up to
+                      `spec.size`.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                type: object
               nextSteps:
                 description: >-
-                  What the user can do about the cluster's problems. A cluster that is not Ready
-                  has a step or a `deadline`.
+                  Steps that the user can take against the cluster's problems. A cluster that is
+                  not Ready has a step or a `deadline`.
                 items:
                   description: >-
                     One way out of a problem. Steps with the same `reason` are alternatives, and
@@ -2030,7 +2098,7 @@ spec:
                   properties:
                     actions:
                       default: []
-                      description: What to do, in order. Each action has exactly one field.
+                      description: Actions to take, in order. Each action has exactly one field.
                       items:
                         description: One action of a step.
                         oneOf:
@@ -2067,7 +2135,7 @@ spec:
                                 description: Name of the object.
                                 type: string
                               resource:
-                                description: "The resource, as kubectl abbreviates it: `pod`, `pvc` or `etcdcluster`."
+                                description: The resource, as kubectl accepts it, such as `pod`, `pvc` or `etcdcluster`.
                                 type: string
                             required:
                             - name
@@ -2097,7 +2165,7 @@ spec:
                             description: Provide something that has no single command.
                             properties:
                               need:
-                                description: What is needed. The reference of conditions explains each value.
+                                description: Kind of need. The reference of conditions explains each value.
                                 type: string
                               subject:
                                 description: The pod, member or node that the need is about.
@@ -2119,7 +2187,7 @@ spec:
                       type: array
                     goal:
                       default: ""
-                      description: What the step achieves.
+                      description: Purpose of the step.
                       type: string
                     loses:
                       default: Nothing
@@ -2178,6 +2246,26 @@ spec:
                 - Deleting
                 - Stopped
                 type: string
+              plannedRestart:
+                description: >-
+                  Healthy member that the operator has just restarted. Until its deadline, it
+                  does not make the cluster Degraded.
+                nullable: true
+                properties:
+                  deadline:
+                    description: Time from which the member counts as unhealthy if it has not returned.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  member:
+                    default: ""
+                    description: Name of the member.
+                    type: string
+                  pod:
+                    default: ""
+                    description: UID of the pod that the operator deleted.
+                    type: string
+                type: object
               readyReplicas:
                 default: 0
                 description: >-

@@ -204,6 +204,8 @@ jobs:
           target/release/model --sizes 4 --edits 0 --faults 1
           target/release/model --sizes 4 --edits 1 --faults 0 --version 3.6.16
           target/release/model --sizes 5 --edits 0 --faults 1
+          target/release/model --placement aabc --sizes 3 --edits 1 --faults 1
+          target/release/model --placement aabbc --sizes 5 --edits 1 --faults 0
 
   # Debug assertions enable the standard library's checks of unsafe preconditions. Other builds omit them for speed.
   debug-assertions:

@@ -70,7 +70,7 @@ pub struct MemberDataDirState {
     pub member: u64,
     /// The index of the last Raft entry that the member knows to be committed.
     pub committed: u64,
-    /// The PVC names of the other volumes that also hold the Raft entry at index `committed`.
+    /// The other PVCs, and the pods of external voters, that also hold the Raft entry at index `committed`.
     pub also_on: BTreeSet<String>,
 }
 

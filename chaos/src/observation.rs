@@ -9,6 +9,8 @@ use std::{
 };
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use operator::k8s::quantity::to_thousandths;
 
 use crate::destructive_call::DestructiveCall;
 
@@ -122,6 +124,8 @@ pub struct ObservedCluster {
     pub deleting: bool,
     /// Whether restarting healthy members requires an approval that the user has not given.
     pub awaits_approval: bool,
+    /// How long a voter may be down before the operator replaces it, or `None` if it must not.
+    pub replaces_member_after: Option<Duration>,
     /// The PersistentVolumes that the operator retained, according to the status.
     pub kept_volumes: Vec<String>,
     /// The member names in the status, by ID. etcd has no name for a member that has not started.
@@ -171,6 +175,8 @@ pub struct ObservedPod {
     pub memory_limit: Option<String>,
     /// The volume size, as a Kubernetes quantity; `None` if it could not be observed.
     pub volume_size: Option<String>,
+    /// The capacity of the volume. One that was made by hand may exceed its PVC's request, which is the `volume_size`.
+    pub volume_capacity: Option<String>,
     pub storage_class: Option<String>,
     pub copied_settings: CopiedSettings,
     /// Whether the pod's PVC is being deleted, so that its data will be lost with the pod.
@@ -219,6 +225,14 @@ pub struct ListedMember {
 }
 
 impl ObservedPod {
+    /// Whether `size` lies between the PVC's request and the volume's capacity, so that the volume needs no change.
+    #[must_use]
+    pub fn has_volume_of_size(&self, size: Option<&str>) -> bool {
+        let amount = |it: Option<&str>| to_thousandths(&Quantity(it?.to_owned()));
+        let least = amount(self.volume_size.as_deref());
+        (least..=amount(self.volume_capacity.as_deref()).max(least)).contains(&amount(size))
+    }
+
     #[must_use]
     pub(crate) fn ordinal(&self) -> Option<u32> {
         self.name.rsplit_once('-')?.1.parse().ok()

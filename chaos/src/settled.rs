@@ -81,7 +81,7 @@ impl Observation {
                 ));
             }
             let (size, desired) = (&pod.volume_size, &cluster.volume_size);
-            if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
+            if size.is_some() && !pod.has_volume_of_size(desired.as_deref()) {
                 let (size, desired) = (shown(size), shown(desired));
                 return Err(format!(
                     "pod {name} has volume size {size}, expected {desired}. Every member must \

@@ -7,7 +7,8 @@
 //!
 //! Reading order: `world` (the state), `etcd` and `kubernetes` (transitions), `operator_view` and `translate` (the
 //! planner's input), `decision` (its output), `reconcile` (the effects), `safety` and `convergence` (the properties),
-//! `steps` and `search` (the exploration). [`trust`] is a separate model of certificate rotation.
+//! `steps` and `search` (the exploration). [`placement`] and [`trust`] are separate models, of nodes and zones
+//! and of certificate rotation.
 //!
 //! Not modelled:
 //!
@@ -28,6 +29,7 @@ mod fingerprint_set;
 mod kubernetes;
 mod operator_view;
 mod packed;
+pub mod placement;
 mod quorum;
 mod reconcile;
 mod safety;

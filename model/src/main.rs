@@ -9,7 +9,8 @@ use std::{
 
 use clap::Parser;
 use model::{
-    MAX_MEMBERS, OperatorRuleViolation, SearchBounds, SearchProgress, SearchReport, search, trust,
+    MAX_MEMBERS, OperatorRuleViolation, SearchBounds, SearchProgress, SearchReport, placement,
+    search, trust,
 };
 use operator::{api::version::EtcdVersion, plan::plan};
 
@@ -38,6 +39,10 @@ struct Arguments {
     /// rejected. In this mode, `--edits` limits the number of CA changes.
     #[arg(long)]
     trust: bool,
+    /// Model-check the membership procedure on nodes in these zones, with one letter per node, such as aabbc. The
+    /// cluster starts with `--sizes` members, and each kind of volume is tried with room for one and two members a node.
+    #[arg(long, value_name = "ZONES", conflicts_with = "trust", value_parser = parse_zones)]
+    placement: Option<String>,
     /// Stop the search after this many states. Each state takes about 80 bytes of memory.
     #[arg(long, default_value_t = 200_000_000)]
     states: usize,
@@ -46,7 +51,7 @@ struct Arguments {
 #[expect(clippy::disallowed_methods, reason = "progress is reported in real time")]
 fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
-    let Arguments { sizes, edits, faults, version, states, trust } = Arguments::parse();
+    let Arguments { sizes, edits, faults, version, states, trust, placement } = Arguments::parse();
     if usize::from(sizes) > MAX_MEMBERS || edits > 7 || faults > 7 {
         eprintln!(
             "--sizes must be at most {MAX_MEMBERS}, and --edits and --faults must each be at \
@@ -57,6 +62,9 @@ fn main() -> ExitCode {
     if trust {
         let report = trust::check_certificate_rotation(&trust::next_rotation_step, edits);
         return print_cert_rotation_report(&report);
+    }
+    if let Some(zones) = placement {
+        return check_placements(&zones, sizes.into(), edits, faults);
     }
     let bounds = SearchBounds { largest: sizes, edits, faults, version, states };
     let start = Instant::now();
@@ -69,6 +77,40 @@ fn main() -> ExitCode {
     });
     println!("{}", progress_line(&report.progress, start.elapsed()));
     print_report(&report)
+}
+
+fn parse_zones(text: &str) -> Result<String, &'static str> {
+    let is_valid = (3..=9).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_lowercase());
+    is_valid.then(|| text.to_owned()).ok_or("expected 3 to 9 lower-case letters")
+}
+
+fn check_placements(zones: &str, size: u32, edits: u8, faults: u8) -> ExitCode {
+    use placement::VolumeTopology::{Anywhere, Local, Zonal};
+    if !(3..=zones.len()).contains(&(size as usize)) {
+        eprintln!("with --placement, --sizes must be at least 3, and at most the number of nodes");
+        return ExitCode::from(64);
+    }
+    for (volumes, room) in [Zonal, Local, Anywhere].into_iter().flat_map(|it| [(it, 1), (it, 2)]) {
+        let bounds = placement::PlacementBounds {
+            zones,
+            room,
+            volumes,
+            size,
+            edits,
+            faults,
+            follows_preference: true,
+        };
+        let report = placement::search_placements(&bounds, &plan);
+        println!("{volumes:?} volumes, room for {room}: {} states", report.states);
+        if let Some(lines) = report.violation {
+            println!("{}", lines.join("\n"));
+            return ExitCode::from(2);
+        }
+    }
+    println!(
+        "checked every state within the bounds: each run ends Ready, or asks for a missing node"
+    );
+    ExitCode::SUCCESS
 }
 
 fn print_cert_rotation_report(found: &trust::CertRotationReport) -> ExitCode {

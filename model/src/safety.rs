@@ -168,6 +168,9 @@ fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> RuleC
         RemovalReason::ScaleDown if voters > usize::from(world.kube.size) => Ok(()),
         RemovalReason::ScaleDown
         | RemovalReason::VolumeOutdated
+        | RemovalReason::Misplaced
+        | RemovalReason::NoRoom
+        | RemovalReason::Down
         | RemovalReason::LearnerTimedOut
         | RemovalReason::LearnerUnverified
         | RemovalReason::LearnerHasRemovedId => Err(OperatorRuleViolation::RemovedUnasked(slot)),

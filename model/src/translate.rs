@@ -290,6 +290,7 @@ pub fn default_desired_state(version: EtcdVersion) -> Desired {
         defaults: Default::default(),
         defragmentation: Default::default(),
         maintenance: None,
+        replace_member_after: Some(operator::api::DEFAULT_REPLACE_MEMBER_AFTER),
         approved_at: None,
         paused: false,
         fenced: Vec::new(),

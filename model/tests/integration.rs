@@ -2,4 +2,5 @@
 
 mod larger_bounds;
 mod model;
+mod placement;
 mod trust;

@@ -4,6 +4,7 @@
 //! [`Adapter`], the test configuration for such an operator, can specify a selector instead.
 
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::{Api, Client, api::ListParams};
 
 use super::{copied_settings, kubernetes_error};
@@ -70,6 +71,7 @@ fn summarize_pod(pod: &Pod, claims: &[PersistentVolumeClaim]) -> PodWithAddress 
         storage_class: claim.and_then(|it| it.spec.as_ref()?.storage_class_name.clone()),
         copied_settings: pod.spec.as_ref().map(copied_settings::of_pod_spec).unwrap_or_default(),
         volume_size: claim.and_then(volume_size),
+        volume_capacity: claim.and_then(capacity).map(|it| it.0.clone()),
         volume_going: mounted.is_some_and(|claim| is_mounted_pvc_deleted(claim, has_started)),
         running,
         ready: conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True"),
@@ -125,11 +127,14 @@ fn first_mounted_pvc<'a>(
     Some(claims.iter().find(|it| it.metadata.name.as_ref() == name))
 }
 
+fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+    claim.status.as_ref()?.capacity.as_ref()?.get("storage")
+}
+
 /// Returns the capacity, but at most the request: a PVC can be bound to a larger volume that was made by hand.
 fn volume_size(claim: &PersistentVolumeClaim) -> Option<String> {
-    let capacity = claim.status.as_ref()?.capacity.as_ref()?.get("storage")?;
     let requests = claim.spec.as_ref().and_then(|it| it.resources.as_ref()?.requests.as_ref());
-    let sizes = requests.and_then(|it| it.get("storage")).into_iter().chain([capacity]);
+    let sizes = requests.and_then(|it| it.get("storage")).into_iter().chain([capacity(claim)?]);
     sizes.min_by_key(|it| operator::k8s::quantity::to_thousandths(it)).map(|it| it.0.clone())
 }
 

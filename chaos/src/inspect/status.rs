@@ -88,6 +88,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         awaits_approval: spec["maintenance"].is_object()
             && spec["maintenance"]["windows"].as_array().is_none_or(Vec::is_empty)
             && !object.annotations().contains_key(MAINTENANCE_ANNOTATION),
+        replaces_member_after: replacement_delay(spec),
         kept_volumes: kept_volumes.filter_map(optional_string).collect(),
         member_names: status["members"]
             .as_array()
@@ -136,6 +137,13 @@ fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {
         port: port.trim_end_matches('/').parse().ok()?,
         secret: secret.filter(|_| scheme == "https"),
     })
+}
+
+/// Reads `spec.replaceMemberAfter`. An invalid value leaves the last valid one in effect, which is at least a minute.
+fn replacement_delay(spec: &Value) -> Option<std::time::Duration> {
+    let text = spec["replaceMemberAfter"].as_str().unwrap_or("30m");
+    let delay = text.parse::<jiff::SignedDuration>().unwrap_or(jiff::SignedDuration::from_mins(1));
+    (!text.eq_ignore_ascii_case("never")).then(|| delay.unsigned_abs())
 }
 
 #[cfg(test)]

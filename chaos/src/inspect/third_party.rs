@@ -38,6 +38,7 @@ pub(super) fn parse_third_party_cluster(
         observed_generation: generation.map_or(Some(base.generation), |it| it.eval_int(&object)),
         drilled: None,
         awaits_approval: false,
+        replaces_member_after: None,
         ..base
     }
 }

@@ -25,6 +25,8 @@ pub(super) struct EtcdClusterObjects {
     pub(super) cluster: Arc<Value>,
     wanted: Option<i64>,
     pub(super) pods: Vec<Arc<Value>>,
+    /// All pods of the namespace, which may include external members.
+    neighbours: Vec<Arc<Value>>,
     pub(super) claims: Vec<Arc<Value>>,
     volumes: Vec<Arc<Value>>,
     nodes: Vec<Arc<Value>>,
@@ -79,6 +81,7 @@ impl EtcdClusterObjects {
         let stateful_set = api.get(&STATEFUL_SETS, namespace, object_name(&cluster));
         Self {
             pods: its(api.list(&PODS, Some(namespace)), object_name),
+            neighbours: api.list(&PODS, Some(namespace)),
             claims: its(api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)), object_name),
             volumes: its(api.list(&PERSISTENT_VOLUMES, None), volume_claim_name),
             nodes: api.list(&NODES, None),
@@ -101,6 +104,7 @@ impl EtcdClusterObjects {
         let sizes = adapter.read.target.iter().chain([&adapter.read.wanted]);
         Some(Self {
             pods,
+            neighbours: Vec::new(),
             // Third-party operators are tested with only one cluster, so every volume belongs to it.
             claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
             volumes: api.list(&PERSISTENT_VOLUMES, None),
@@ -132,8 +136,10 @@ impl EtcdClusterObjects {
         let statuses = statuses_of_current_cluster(statuses.collect());
         let (diverged, sound): (Vec<_>, Vec<_>) =
             statuses.iter().partition(|it| has_raft_log_diverged(it, &statuses));
-        let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
-        let mut volumes = self.inspect_volumes(runtime);
+        let external = self.running_external_voters(runtime);
+        let newest = sound.into_iter().max_by_key(|it| it.applied);
+        let members = newest.or(external.first().map(|it| &it.1)).map(|it| &it.members);
+        let mut volumes = self.inspect_volumes(runtime, &external);
         for volume in &mut volumes {
             volume.data.retain(|data| diverged.iter().all(|it| it.id != data.member));
         }
@@ -192,7 +198,23 @@ impl EtcdClusterObjects {
         self.volumes.iter().filter_map(|it| runtime.volume(object_name(it)))
     }
 
-    fn inspect_volumes(&self, runtime: &dyn Containers) -> Vec<VolumeWithMemberData> {
+    /// Returns the voters in other pods that belong to the etcd cluster whose data is on the volumes, with their pods.
+    fn running_external_voters(&self, runtime: &dyn Containers) -> Vec<(&str, RunningMember)> {
+        let is_own = |pod: &Arc<Value>| self.pods.iter().any(|it| Arc::ptr_eq(it, pod));
+        let others = self.neighbours.iter().filter(|it| !is_own(it)).filter_map(|pod| {
+            Some((object_name(pod), runtime.running_member(pod["metadata"]["uid"].as_str()?)?))
+        });
+        let is_joined = |member: &RunningMember| {
+            self.disks(runtime).flat_map(|it| it.data_dirs()).any(|it| it.cluster == member.cluster)
+        };
+        others.filter(|(_, it)| it.members.get(&it.id) == Some(&false) && is_joined(it)).collect()
+    }
+
+    fn inspect_volumes(
+        &self,
+        runtime: &dyn Containers,
+        external: &[(&str, RunningMember)],
+    ) -> Vec<VolumeWithMemberData> {
         let disks = self
             .volumes
             .iter()
@@ -201,7 +223,11 @@ impl EtcdClusterObjects {
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
             let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
-            with.map(|(volume, _)| self.unique_volume_name(volume).to_owned()).collect()
+            let external = external.iter().filter(|(_, it)| {
+                it.cluster == contents.cluster && it.applied >= contents.committed.index
+            });
+            let names = with.map(|(volume, _)| self.unique_volume_name(volume));
+            names.chain(external.map(|it| it.0)).map(str::to_owned).collect()
         };
         let inspect = |(volume, disk): &(&Value, Arc<dyn Volume>)| {
             let claim = self.unique_volume_name(volume);
@@ -401,6 +427,7 @@ mod tests {
             Arc::new(json!({"metadata": {"name": format!("pvc-{uid}")}, "spec": spec}))
         };
         let objects = EtcdClusterObjects {
+            neighbours: Vec::new(),
             cluster: Arc::new(Value::Null),
             wanted: None,
             pods: Vec::new(),

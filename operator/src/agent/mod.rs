@@ -307,6 +307,20 @@ pub(crate) enum AgentError {
 }
 
 impl AgentError {
+    /// Adds what the operator must know about this error to its `text`, so that the operator need not parse that.
+    fn append_typed_cause(&self, text: String) -> String {
+        match self {
+            Self::Backup(why) => {
+                protocol::append_failure_reason(&text, why.to_backup_wait_reason())
+            }
+            Self::Fetch(fetch_error::BackupFetchError::Incomplete(it)) => match it.gap.restorable {
+                Some(revision) => protocol::append_restorable_revision(&text, revision),
+                None => text,
+            },
+            _ => text,
+        }
+    }
+
     fn exit_code(&self) -> u8 {
         match self {
             Self::Follow(failed) if failed.needs_full_backup() => EXIT_CODE_NEEDS_FULL_BACKUP,
@@ -379,8 +393,7 @@ impl AgentCommand {
                     code => code,
                 };
                 let text = store::with_configuration_hint(text);
-                let AgentError::Backup(why) = failed else { return (code, text) };
-                (code, protocol::append_failure_reason(&text, why.to_backup_wait_reason()))
+                (code, failed.append_typed_cause(text))
             }
         }
     }

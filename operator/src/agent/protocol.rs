@@ -119,6 +119,9 @@ pub(crate) struct ArchiverReport {
 /// long message.
 const FAILURE_REASON_SEPARATOR: &str = "\nreason=";
 
+/// Separates a failure message from the last revision before a gap in the backups.
+const RESTORABLE_REVISION_SEPARATOR: &str = "\nrestorable=";
+
 /// The termination message of an agent that has succeeded.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct AgentSuccessMessage {
@@ -158,6 +161,16 @@ pub(crate) fn split_failure_text_and_reason(message: &str) -> (&str, Option<Back
     };
     let reason = serde_json::from_value(Value::from(name.trim()));
     (text, Some(reason.unwrap_or(BackupWaitReason::AttemptFailed)))
+}
+
+pub(super) fn append_restorable_revision(message: &str, revision: i64) -> String {
+    format!("{message}{RESTORABLE_REVISION_SEPARATOR}{revision}")
+}
+
+/// Splits the failure message of a restore into its text and the last revision before a gap, if that is the cause.
+pub(crate) fn split_failure_text_and_restorable_revision(message: &str) -> (&str, Option<i64>) {
+    let split = message.rsplit_once(RESTORABLE_REVISION_SEPARATOR);
+    split.map_or((message, None), |(text, revision)| (text, revision.trim().parse().ok()))
 }
 
 #[cfg(test)]

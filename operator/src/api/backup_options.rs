@@ -97,7 +97,7 @@ impl Continuous {
     }
 }
 
-fn parse_duration(text: &str) -> Option<SignedDuration> {
+pub(super) fn parse_duration(text: &str) -> Option<SignedDuration> {
     let span = text.trim().parse::<Span>().ok()?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()
 }

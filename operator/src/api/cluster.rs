@@ -123,6 +123,11 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<Maintenance>,
 
+    /// How long a voter may be down before the operator replaces it, such as 2h, or Never. Defaults to 30m. The operator
+    /// replaces it only if the cluster has quorum and a successor has room, and retains its volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub replace_member_after: Option<String>,
     /// Labels and annotations for every object that the operator creates. The same key in `podTemplate`, `storage` or
     /// `clientService` takes precedence. A change restarts the members, like one of `podTemplate.metadata`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -186,6 +191,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             options: input.take_field("options").unwrap_or_default(),
             defragmentation: input.take_field("defragmentation"),
             maintenance: input.take_field("maintenance"),
+            replace_member_after: input.take_field("replaceMemberAfter"),
             pod_template: input.take_field("podTemplate").unwrap_or_default(),
             common_metadata: input.take_field("commonMetadata"),
             client_service: input.take_field("clientService"),

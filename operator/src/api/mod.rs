@@ -18,6 +18,7 @@ mod input;
 mod join_status;
 pub(crate) mod legacy_messages;
 mod maintenance;
+mod membership_change;
 pub(crate) mod mounts;
 mod network_policy;
 mod next_step;
@@ -77,7 +78,10 @@ pub(crate) use flags::{extra_wal_disk_bytes, render_flags, repeated_flag_errors}
 pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{Maintenance, MaintenanceWindow};
-
+pub use membership_change::{
+    DEFAULT_REPLACE_MEMBER_AFTER, FailureTolerance, MembershipChange, PlannedRestart,
+    UnscheduledMember,
+};
 pub use network_policy::NetworkPolicyOptions;
 pub use next_step::{Need, NextStep, StepAction, StepLoss};
 pub(crate) use options::MAX_ELECTION_TIMEOUT_MS;
@@ -85,9 +89,7 @@ pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
 pub use pod_template::{PodMetadata, PodTemplate};
 pub use restore_status::{RestorePhase, RestoreStatus};
 pub(crate) use spec_error::SpecError;
-pub use status::{
-    EtcdClusterStatus, FailureTolerance, MemberRole, MemberStatus, PendingApproval, Phase,
-};
+pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
     AzureStore, GcsStore, S3Store, SecretReference, ServerSideEncryption, Store, VolumeStore,
@@ -106,7 +108,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 45;
+pub(crate) const CRD_REVISION: u32 = 46;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {

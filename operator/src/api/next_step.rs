@@ -15,13 +15,13 @@ use crate::k8s::shell::quote_for_shell;
 pub struct NextStep {
     /// Reason of the condition that describes the problem.
     pub reason: String,
-    /// What the step achieves.
+    /// Purpose of the step.
     pub goal: String,
     /// The most that the step can lose: Nothing, OneCopy (the data of one member, which others have too), RecentWrites or
     /// AllData.
     #[schemars(with = "String")]
     pub loses: StepLoss,
-    /// What to do, in order. Each action has exactly one field.
+    /// Actions to take, in order. Each action has exactly one field.
     pub actions: Vec<StepAction>,
 }
 
@@ -67,14 +67,14 @@ pub enum StepAction {
     },
     /// Delete an object in the cluster's namespace.
     Delete {
-        /// The resource, as kubectl abbreviates it: `pod`, `pvc` or `etcdcluster`.
+        /// The resource, as kubectl accepts it, such as `pod`, `pvc` or `etcdcluster`.
         resource: String,
         /// Name of the object.
         name: String,
     },
     /// Provide something that has no single command.
     Provide {
-        /// What is needed. The reference of conditions explains each value.
+        /// Kind of need. The reference of conditions explains each value.
         #[schemars(with = "String")]
         need: Need,
         /// The pod, member or node that the need is about.

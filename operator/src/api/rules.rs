@@ -2,14 +2,16 @@
 //!
 //! Every error names the field and says how to fix it. Checks that need the cluster's state are in [`crate::validate`].
 
-use jiff::Span;
+use jiff::{SignedDuration, Span};
 
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
     EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, PodMetadata, Restore, SecretReference,
     SpecError, Store, TlsOptions, contains_age_secret_key,
     flags::{conflicting_flags_error, find_flag_problem},
-    google_token_audiences, parse_recipients,
+    google_token_audiences,
+    membership_change::{DEFAULT_REPLACE_MEMBER_AFTER, parse_replace_member_after},
+    parse_recipients,
     references::object_name_errors,
 };
 
@@ -46,6 +48,7 @@ impl EtcdClusterSpec {
             SpecError::from_messages("spec.options", self.options.validation_errors()),
             SpecError::from_messages("spec.tls", tls),
             SpecError::from_messages("spec.maintenance", maintenance),
+            SpecError::from_messages("spec.replaceMemberAfter", self.replacement_delay().err()),
             SpecError::from_messages("spec.podTemplate", self.pod_template.validation_errors()),
             SpecError::from_messages("spec.commonMetadata", common),
             SpecError::from_messages("spec.clientService", service),
@@ -54,6 +57,12 @@ impl EtcdClusterSpec {
             SpecError::from_messages("spec.bootstrap", bootstrap),
         ]
         .concat()
+    }
+
+    /// Returns `replaceMemberAfter`, or `None` for `Never`.
+    pub(crate) fn replacement_delay(&self) -> Result<Option<SignedDuration>, String> {
+        let text = self.replace_member_after.as_deref();
+        text.map_or(Ok(Some(DEFAULT_REPLACE_MEMBER_AFTER)), parse_replace_member_after)
     }
 
     /// Returns `storage.metadata` with `commonMetadata`.

@@ -10,8 +10,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AVAILABLE, BackupStatus, REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy, TlsStatus,
-    schema,
+    AVAILABLE, BackupStatus, FailureTolerance, MembershipChange, PlannedRestart,
+    REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy, TlsStatus, schema,
 };
 
 /// Observed state of the etcd cluster.
@@ -48,9 +48,15 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_volume_size: Option<String>,
 
-    /// How many nodes and zones can fail without a loss of quorum. It keeps its value while members are added or replaced.
+    /// How many nodes and zones can fail without a loss of quorum, with the current voters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure_tolerance: Option<FailureTolerance>,
+    /// Progress of adding, removing or replacing members. Absent while the members match the spec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership_change: Option<MembershipChange>,
+    /// Healthy member that the operator has just restarted. Until its deadline, it does not make the cluster Degraded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned_restart: Option<PlannedRestart>,
     /// Retention policy in effect: what happens to the volumes if the cluster is deleted now. It is updated shortly
     /// after `spec.storage.retentionPolicy` changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,7 +108,7 @@ pub struct EtcdClusterStatus {
     /// Annotations that the user can set to approve a pending action. The recommended annotation is listed first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_approvals: Vec<PendingApproval>,
-    /// What the user can do about the cluster's problems. A cluster that is not Ready has a step or a `deadline`.
+    /// Steps that the user can take against the cluster's problems. A cluster that is not Ready has a step or a `deadline`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(deserialize_with = "super::next_step::deserialize_known_steps")]
     pub next_steps: Vec<super::NextStep>,
@@ -223,20 +229,6 @@ impl EtcdClusterStatus {
         }
         .without_restore_fields()
     }
-}
-
-/// How many failure domains the cluster can lose at once, whichever they are.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
-#[non_exhaustive]
-pub struct FailureTolerance {
-    /// Number of nodes that can fail.
-    #[serde(default)]
-    pub nodes: u32,
-
-    /// Number of zones that can fail. Absent unless the operator can read the label `topology.kubernetes.io/zone` of
-    /// every member's node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub zones: Option<u32>,
 }
 
 /// Observed state of one member.

@@ -44,6 +44,8 @@ pub struct Desired {
     pub defragmentation: Defragmentation,
     /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
+    /// How long a voter may be down before it is replaced, or `None` if it never is.
+    pub replace_member_after: Option<jiff::SignedDuration>,
     /// The raw timestamp in the `maintenance-approved-at` annotation, which allows maintenance outside its windows.
     pub approved_at: Option<String>,
     /// Whether the cluster is paused, so that the operator leaves its members unchanged.

@@ -28,6 +28,8 @@ pub(super) struct CrdCompatibility {
     newest_fields: LastRejectedStatusWriteTime,
     /// When a status write last failed while it had `nextSteps` or `deadline`, which are newer still.
     next_steps: LastRejectedStatusWriteTime,
+    /// When a status write last failed while it had `membershipChange` or `plannedRestart`, the newest of all.
+    progress: LastRejectedStatusWriteTime,
 }
 
 impl CrdCompatibility {
@@ -46,6 +48,9 @@ impl CrdCompatibility {
         &self,
         mut status: EtcdClusterStatus,
     ) -> EtcdClusterStatus {
+        if self.progress.is_recent() {
+            (status.membership_change, status.planned_restart) = (None, None);
+        }
         if self.next_steps.is_recent() {
             (status.next_steps, status.deadline) = (Vec::new(), None);
         }
@@ -58,6 +63,14 @@ impl CrdCompatibility {
     /// Returns `status` without its newest fields, so that a write that an outdated CRD rejected can be retried. Also
     /// records the rejection, so that the status of every cluster omits these fields, unless they are rarely set.
     pub(super) fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+        if status.membership_change.is_some() || status.planned_restart.is_some() {
+            self.progress.record_rejection_and_warn_once();
+            return EtcdClusterStatus {
+                membership_change: None,
+                planned_restart: None,
+                ..status.clone()
+            };
+        }
         if !status.next_steps.is_empty() || status.deadline.is_some() {
             self.next_steps.record_rejection_and_warn_once();
             return EtcdClusterStatus { next_steps: Vec::new(), deadline: None, ..status.clone() };

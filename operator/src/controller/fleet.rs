@@ -17,8 +17,8 @@ use crate::{
     memory::RestartedMemberAwaitingHealth,
     observe::{Observed, PodView, parse_member_id},
     plan::{
-        Action, BackupReason, Plan, RestartReason, Task, is_fence_requested, is_rolling_restart,
-        must_defer_maintenance,
+        Action, BackupReason, Plan, RestartReason, Task, is_fence_requested,
+        is_outside_maintenance_window, is_rolling_restart,
     },
     resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
 };
@@ -60,8 +60,7 @@ impl ReconcileRound<'_> {
         let is_exempt = is_edited || was_edited || desired.paused || desired.deleting;
         let (key, rollout) = (desired.identity.key(), &memory.rollout);
         let now = self.context.backend.clock.now();
-        let needs_slot =
-            is_outdated && !is_exempt && !must_defer_maintenance(desired, observed, now);
+        let needs_slot = is_outdated && !is_exempt && !is_outside_maintenance_window(desired, now);
         let restarted = rollout.member_recovering_from_restart(&key).filter(|_| !is_exempt);
         match restarted {
             Some(member) if is_replacement_pod_ready(&member, observed) => {

@@ -1,12 +1,9 @@
 //! Adds to an observation what the planner needs in order to place members and to remove them safely.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use super::reconcile_state::ReconcileRound;
-use crate::observe::{Observed, read_zone_of_node, why_anti_affinity_leaves_no_room};
-
-/// How often a cluster without room for a spare member lists the nodes again.
-const NODE_LIST_INTERVAL: Duration = Duration::from_secs(30);
+use crate::observe::{Observed, read_zone_of_node};
 
 impl ReconcileRound<'_> {
     pub(super) async fn observe_placement(&self, observed: &mut Observed) {
@@ -21,16 +18,6 @@ impl ReconcileRound<'_> {
                 zone = read;
             }
             observed.zones.extend(zone.map(|zone| (node, zone)));
-        }
-        if observed.has_outdated_pvc(self.desired) {
-            observed.spare_obstacle = memory.spare_obstacle(self.cluster);
-            if observed.spare_obstacle.is_none()
-                && !observed.pods.contains_key(&self.desired.size)
-                && let Some(why) = why_anti_affinity_leaves_no_room(kube, self.desired).await
-            {
-                memory.record_spare_obstacle(self.cluster, why.clone(), NODE_LIST_INTERVAL);
-                observed.spare_obstacle = Some(why);
-            }
         }
     }
 

@@ -1,12 +1,15 @@
-//! Retries a rejected member addition on the newest voter, where etcd can accept it sooner.
+//! Retries a rejected member addition on another voter, where etcd can accept it sooner.
 //!
 //! The member that receives the request accepts it only if its connections to the other voters (to a majority, in
 //! recent releases) are five seconds old (`mayAddMember` in etcd's `server.go`). A new pod connects to its peers as soon
 //! as it starts. Its peers can connect to it only once its DNS record exists, which takes about a second longer. So the
 //! newest voter passes etcd's check before the leader does.
 //!
-//! Invariant: the operator retries only if the leader is connected to every voter. The leader's rejection thus still
-//! stops a scale-up after a member that cannot accept connections, which the newest voter would not notice.
+//! The leader may also keep a healthy peer marked as inactive until the next new connection, if a request to the peer's
+//! old address fails late. A third voter then decides.
+//!
+//! Invariant: a voter that the leader has no connection to is never asked. A scale-up thus still stops after a member
+//! that cannot accept connections, which that member would not notice.
 
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ use tokio::time::timeout;
 use super::{ActionDeferralReason, Executor};
 use crate::{
     etcd::EtcdCallError,
-    observe::{MemberEndpoint, Membership, Observed, PodView, is_leader_connected_to_all_voters},
+    observe::{MemberEndpoint, Membership, Observed, PodView, voters_inactive_at_leader},
     plan::Action,
 };
 
@@ -27,9 +30,9 @@ const LEADER_METRICS_TIMEOUT: Duration = Duration::from_millis(500);
 const REQUIRED_CONNECTION_AGE: SignedDuration = SignedDuration::from_secs(5);
 
 impl Executor<'_> {
-    /// Sends `action` to the newest voter if it adds a learner and `first_result` is etcd's "unhealthy cluster".
+    /// Sends `action` to another voter if it adds a learner and `first_result` is etcd's "unhealthy cluster".
     /// Otherwise returns `first_result`.
-    pub(super) async fn retry_add_on_newest_voter(
+    pub(super) async fn retry_add_on_another_voter(
         &self,
         action: &Action,
         first_result: Result<(), ActionDeferralReason>,
@@ -40,16 +43,17 @@ impl Executor<'_> {
                 first_result,
                 Err(ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster))
             );
-        let pod = was_rejected.then(|| voter_to_retry_on(observed)).flatten();
-        let Some(pod) = pod.filter(|it| can_have_old_connections(it, self.backend.clock.now()))
-        else {
-            return first_result;
-        };
-        let dial = self.backend.etcd.as_ref();
-        let is_connected = is_leader_connected_to_all_voters(observed, dial, self.connections);
-        if !timeout(LEADER_METRICS_TIMEOUT, is_connected).await.unwrap_or(false) {
+        let now = self.backend.clock.now();
+        let newest = observed.newest_responding_voter().filter(|_| was_rejected);
+        if !newest.is_some_and(|(pod, _)| can_have_old_connections(pod, now)) {
             return first_result;
         }
+        let dial = self.backend.etcd.as_ref();
+        let inactive = voters_inactive_at_leader(observed, dial, self.connections);
+        let inactive = timeout(LEADER_METRICS_TIMEOUT, inactive).await.ok().flatten();
+        let Some(pod) = inactive.and_then(|it| voter_to_retry_on(observed, &it)) else {
+            return first_result;
+        };
         match self.connections.connect(dial, MemberEndpoint::Pod(pod)).await {
             Ok(member) => self.send_action_to_member(&member, action).await,
             Err(_) => first_result,
@@ -63,11 +67,18 @@ fn can_have_old_connections(pod: &PodView, now: Timestamp) -> bool {
 }
 
 /// Returns the pod of the newest voter, unless it is the leader, which was asked first. Returns `None` if any voter
-/// is down or sees no leader, because the leader's rejection is then justified.
-fn voter_to_retry_on(observed: &Observed) -> Option<&PodView> {
+/// is down or sees no leader, because the leader's rejection is then justified. If the leader lists some voters as
+/// `inactive`, returns another follower.
+fn voter_to_retry_on<'a>(observed: &'a Observed, inactive: &[u64]) -> Option<&'a PodView> {
     let Membership::Known { cluster_id, members } = &observed.membership else { return None };
     let voter_ids = || members.iter().filter(|member| !member.learner).map(|member| member.id);
-    let (pod, report) = observed.newest_responding_voter()?;
+    let (pod, report) = match inactive {
+        [] => observed.newest_responding_voter()?,
+        _ => observed
+            .responding_voters()
+            .into_iter()
+            .rfind(|it| !inactive.contains(&it.1.member_id))?,
+    };
     // With `hostNetwork`, a member of another etcd cluster may answer at the pod's address.
     let is_ours = report.cluster_id == *cluster_id && voter_ids().any(|id| id == report.member_id);
     let is_leader = observed.leader() == Some(report.member_id);
@@ -99,7 +110,7 @@ mod tests {
     }
 
     fn chosen(observed: &Observed) -> Option<&str> {
-        voter_to_retry_on(observed).map(|pod| pod.uid.as_str())
+        voter_to_retry_on(observed, &[]).map(|pod| pod.uid.as_str())
     }
 
     #[test]
@@ -120,6 +131,17 @@ mod tests {
             observed.reports.insert(3, Ok(report));
             assert_eq!(chosen(&observed), None, "member {member_id} of cluster {cluster_id}");
         }
+    }
+
+    #[test]
+    fn a_third_voter_decides_if_the_leader_lists_one_as_inactive() {
+        let observed = three_voters(2);
+        let chosen =
+            |inactive: &[u64]| voter_to_retry_on(&observed, inactive).map(|it| it.uid.as_str());
+        assert_eq!(
+            [chosen(&[2]), chosen(&[1]), chosen(&[1, 2])],
+            [Some("demo-1"), Some("demo-2"), None]
+        );
     }
 
     #[test]

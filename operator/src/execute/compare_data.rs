@@ -1,4 +1,4 @@
-//! Compares the voters' data before a planned change removes one of them.
+//! Compares the voters' data before a member is added, or a planned change removes one.
 //!
 //! etcd notices a corrupt copy only at its next periodic check. Until then, new members can copy the corrupt data while
 //! the change deletes the intact copies.

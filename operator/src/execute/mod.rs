@@ -46,12 +46,9 @@ use crate::{
     k8s::{lease_guard::LeaderLeaseGuard, object::NamespacedResource},
     memory::ReconcileMemory,
     observe::{ConnectionPool, MemberEndpoint, Observed},
-    plan::{Action, Plan, Precondition, RemovalReason},
+    plan::{Action, Plan},
     validate::Desired,
 };
-
-/// How long a withdrawn spare member stays away.
-const SPARE_RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(5 * 60);
 
 /// The result of a step: done, deferred, or a failed Kubernetes request.
 type ExecutionStepResult = Result<Result<(), ActionDeferralReason>, WriteFailed>;
@@ -165,18 +162,7 @@ impl Executor<'_> {
             return Ok(Err(why));
         }
         let result = self.send_action_to_member(&member, action).await;
-        if let Action::RemoveMember { ordinal, why: RemovalReason::LearnerTimedOut, .. } = action
-            && *ordinal >= self.desired.size
-            && result.is_ok()
-        {
-            let why = observed.unresponsive_reason(*ordinal);
-            let why = format!(
-                "the operator withdrew it for 5 minutes. Its problem was: {}",
-                why.trim_end_matches('.')
-            );
-            self.memory.record_spare_obstacle(self.cluster, why, SPARE_RETRY_DELAY);
-        }
-        Ok(self.retry_add_on_newest_voter(action, result, observed).await)
+        Ok(self.retry_add_on_another_voter(action, result, observed).await)
     }
 
     /// Checks the preconditions of `action`. If they hold and `action` stops a member, also drains that member: takes
@@ -190,13 +176,7 @@ impl Executor<'_> {
         observed_at: Instant,
         observed: &Observed,
     ) -> ExecutionStepResult {
-        let mut preconditions = action.preconditions(observed);
-        // A new member copies the leader, so a later comparison might not tell which copy is corrupt.
-        if let Action::AddLearner { ordinal } = action
-            && (*ordinal >= self.desired.size || self.memory.has_data_differed(self.cluster))
-        {
-            preconditions.insert(0, Precondition::HaveSameData);
-        }
+        let preconditions = action.preconditions(observed);
         match self.check_preconditions(preconditions, observed_at, observed).await? {
             Ok(()) => self.drain_member_from_client_service(action, observed).await,
             deferred => Ok(deferred),

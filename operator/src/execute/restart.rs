@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::{
     ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
-    new_write_error,
+    force_delete, new_write_error,
 };
 use crate::{
     error::error_chain_to_string,
@@ -40,6 +40,17 @@ impl Executor<'_> {
         plan: &Plan,
         observed: &Observed,
     ) -> ExecutionStepResult {
+        if reason == RestartReason::NodeUnreachable {
+            let name = self.desired.identity.member_name(ordinal);
+            return match force_delete(&self.namespaced_api::<Pod>(), &name, seen.uid.to_owned())
+                .await
+            {
+                Err(kube::Error::Api(it)) if [404, 409].contains(&it.code) => {
+                    Ok(Err(ActionDeferralReason::Stale("the pod")))
+                }
+                done => done.map(Ok).map_err(|it| new_write_error("delete", "Pod", name, it)),
+            };
+        }
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
         let members = observed.membership.members();
         let voters = members.map_or(usize::MAX, |all| all.iter().filter(|it| !it.learner).count());

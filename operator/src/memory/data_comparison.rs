@@ -1,4 +1,4 @@
-//! Remembers the result of comparing the voters' data before a planned removal, because etcd reads all keys for it.
+//! Remembers the result of comparing the voters' data before a membership change, because etcd reads all keys for it.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -23,7 +23,6 @@ const MIN_DIFFERENCE_VALIDITY_PERIOD: Duration = Duration::from_secs(5 * 60);
 pub(super) struct DataComparison {
     groups: Vec<BTreeSet<u64>>,
     valid_until: Instant,
-    has_differed: bool,
 }
 
 impl ReconcileMemory {
@@ -40,11 +39,8 @@ impl ReconcileMemory {
             _ => MIN_DIFFERENCE_VALIDITY_PERIOD.max(took * VALIDITY_FACTOR),
         };
         self.with_cluster_memory(cluster, |state| {
-            let earlier = state.data_comparison.take().is_some_and(|it| it.has_differed);
-            let has_differed = groups.len() > 1 || groups.is_empty() && earlier;
             let valid_until = Instant::now() + period;
-            state.data_comparison =
-                Some(Box::new(DataComparison { groups, valid_until, has_differed }));
+            state.data_comparison = Some(Box::new(DataComparison { groups, valid_until }));
         });
     }
 
@@ -61,13 +57,6 @@ impl ReconcileMemory {
                 last.valid_until = Instant::now();
             }
             (Instant::now() < last.valid_until).then(|| last.groups.clone())
-        })
-    }
-
-    /// Whether the last comparison with a result found a difference, however long ago.
-    pub(crate) fn has_data_differed(&self, cluster: &EtcdCluster) -> bool {
-        self.with_cluster_memory(cluster, |state| {
-            state.data_comparison.as_ref().is_some_and(|it| it.has_differed)
         })
     }
 }

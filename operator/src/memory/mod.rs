@@ -89,7 +89,6 @@ struct ClusterReconcileMemory {
     drain: Option<Box<drain::DrainProgress>>,
     serving_label_writes: Vec<drain::ServingLabelWrite>,
     pods_with_rejected_annotation: BTreeSet<String>,
-    spare_obstacle: Option<Box<placement::SpareObstacle>>,
     data_comparison: Option<Box<data_comparison::DataComparison>>,
 }
 

@@ -1,11 +1,10 @@
-//! Remembers the zones of nodes, and why a cluster has no room for a spare member.
+//! Remembers the zones of nodes.
 
 use std::{sync::PoisonError, time::Duration};
 
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
-use crate::api::EtcdCluster;
 
 /// A node does not move, but an administrator may label it late.
 const ZONE_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
@@ -13,12 +12,6 @@ const ZONE_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 pub(super) struct ZoneOfNode {
     zone: Option<String>,
     read_at: Instant,
-}
-
-pub(super) struct SpareObstacle {
-    why: String,
-    generation: Option<i64>,
-    until: Instant,
 }
 
 impl ReconcileMemory {
@@ -34,26 +27,5 @@ impl ReconcileMemory {
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.retain(|_, it| it.read_at.elapsed() < ZONE_REFRESH_INTERVAL * 2);
         zones.insert(node.to_owned(), ZoneOfNode { zone, read_at: Instant::now() });
-    }
-
-    /// Records why the cluster gets no spare member for `period`, or until the user edits the spec.
-    pub(crate) fn record_spare_obstacle(
-        &self,
-        cluster: &EtcdCluster,
-        why: String,
-        period: Duration,
-    ) {
-        let (generation, until) = (cluster.metadata.generation, Instant::now() + period);
-        let obstacle = Box::new(SpareObstacle { why, generation, until });
-        self.with_cluster_memory(cluster, |state| state.spare_obstacle = Some(obstacle));
-    }
-
-    pub(crate) fn spare_obstacle(&self, cluster: &EtcdCluster) -> Option<String> {
-        self.with_cluster_memory(cluster, |state| {
-            state.spare_obstacle.take_if(|it| {
-                Instant::now() >= it.until || it.generation != cluster.metadata.generation
-            });
-            state.spare_obstacle.as_ref().map(|it| it.why.clone())
-        })
     }
 }

@@ -12,8 +12,10 @@ use kube::{
 
 use super::{
     backups::restores::reject_restore_request_from_before_adoption,
-    live_claims::refresh_possibly_stale_pvcs, predecessor::observe_objects_of_predecessor,
-    retained_claims::claims_of_last_members, volume_topology::verify_volume_retention,
+    live_claims::refresh_possibly_stale_pvcs,
+    predecessor::observe_objects_of_predecessor,
+    retained_claims::claims_of_last_members,
+    volume_topology::{is_backup_volume_elsewhere, verify_volume_retention},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections, TlsStatus, version::EtcdVersion},
@@ -119,6 +121,8 @@ impl KubernetesObserver<'_> {
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
         }
         observe_volume_reachability(kube, observed).await;
+        observed.is_backup_volume_elsewhere =
+            is_backup_volume_elsewhere(kube, &identity.namespace, observed).await == Some(true);
         verify_volume_retention(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
         Ok(is_admitted)

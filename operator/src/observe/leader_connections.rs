@@ -42,21 +42,21 @@ pub(super) async fn find_members_disconnected_from_leader(
     Some(in_doubt.into_iter().filter(|id| !is_peer_active(&page, *id)).collect())
 }
 
-/// Whether the leader is connected to every other voter now, however recently it connected. Returns `false` if the
-/// leader's metrics are unreadable.
-pub(crate) async fn is_leader_connected_to_all_voters(
+/// Returns the IDs of the voters that the leader has no connection to now, however recently it connected to the others.
+/// Returns `None` if the leader's metrics are unreadable.
+pub(crate) async fn voters_inactive_at_leader(
     observed: &Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> bool {
-    let Some(members) = observed.membership.members() else { return false };
-    let page = fetch_leader_metrics(observed, dial, connections).await;
-    page.is_some_and(|page| are_all_followers_active(&page, members, observed.leader()))
+) -> Option<Vec<u64>> {
+    let members = observed.membership.members()?;
+    let page = fetch_leader_metrics(observed, dial, connections).await?;
+    Some(inactive_followers(&page, members, observed.leader()))
 }
 
-fn are_all_followers_active(leader_metrics: &str, members: &[Member], leader: Option<u64>) -> bool {
-    let mut followers = members.iter().filter(|it| !it.learner && Some(it.id) != leader);
-    followers.all(|follower| is_peer_active(leader_metrics, follower.id))
+fn inactive_followers(leader_metrics: &str, members: &[Member], leader: Option<u64>) -> Vec<u64> {
+    let followers = members.iter().filter(|it| !it.learner && Some(it.id) != leader);
+    followers.map(|it| it.id).filter(|id| !is_peer_active(leader_metrics, *id)).collect()
 }
 
 fn is_peer_active(metrics: &str, peer: u64) -> bool {
@@ -99,7 +99,7 @@ mod tests {
             let series = peers.iter().map(|(peer, value)| {
                 format!("{ACTIVE_PEERS_METRIC}{{Local=\"a\",Remote=\"{peer}\"}} {value}\n")
             });
-            are_all_followers_active(&series.collect::<Vec<_>>().concat(), &members, Some(0xa))
+            inactive_followers(&series.collect::<Vec<_>>().concat(), &members, Some(0xa)).is_empty()
         };
         assert!(are_active(&[("b", 1), ("c", 1)]));
         assert!(!are_active(&[("b", 1), ("c", 0)]));

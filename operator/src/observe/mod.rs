@@ -94,10 +94,10 @@ pub use join_target::{
     PeerTlsProblem,
 };
 pub(crate) use kubernetes::KubernetesObserver;
-pub(crate) use leader_connections::is_leader_connected_to_all_voters;
+pub(crate) use leader_connections::voters_inactive_at_leader;
 pub(crate) use live_pods::list_live_pods;
 pub(crate) use members::{members_receiving_snapshot, observe_etcd_members};
-pub(crate) use nodes::{read_zone_of_node, why_anti_affinity_leaves_no_room};
+pub(crate) use nodes::read_zone_of_node;
 pub use packed::CompressedObject;
 pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
@@ -182,6 +182,8 @@ pub struct Observed {
     pub unadopted_pods: BTreeMap<u32, PodView>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
+    /// Whether no node can mount both the volume of member 0 and the volume with the backup to restore in place.
+    pub is_backup_volume_elsewhere: bool,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
     pub restore_request: Option<InPlaceRestoreRequest>,
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
@@ -207,8 +209,6 @@ pub struct Observed {
     pub client_service_problem: Option<&'static str>,
     /// The zone of each node that runs a member's pod, as far as it is known.
     pub zones: BTreeMap<String, String>,
-    /// Why there is no room for the spare member that a volume replacement needs.
-    pub spare_obstacle: Option<String>,
     /// The voters' IDs, grouped by equal data, if a comparison before a planned removal found that their data differs.
     pub diverged_voters: Vec<BTreeSet<u64>>,
     /// The status as last written.
@@ -241,6 +241,8 @@ pub struct PodView {
     pub ip: Option<String>,
     pub created: Option<Timestamp>,
     pub terminating: bool,
+    /// The end of the grace period, if the pod is being deleted gracefully.
+    pub gone_by: Option<Timestamp>,
     /// Whether the etcd container is running.
     pub running: bool,
     /// The kubelet's or scheduler's explanation of why the pod is not running.
@@ -303,9 +305,19 @@ impl PodView {
 
     /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
     pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
-        self.not_running_reason
-            .as_deref()
-            .is_some_and(|it| it.contains("existing pods anti-affinity"))
+        self.not_running_reason.as_deref().is_some_and(is_repelled_by_other_pods)
+    }
+
+    /// Whether Kubernetes reports more than a normal step of the pod's start.
+    pub(crate) fn has_start_problem(&self) -> bool {
+        let problem = self.not_running_reason.as_deref();
+        problem.is_some_and(|it| !["ContainerCreating", "PodInitializing"].contains(&it))
+    }
+
+    /// Whether a node lacks the CPU, memory, host ports or pod slots for this unschedulable pod.
+    pub(crate) fn lacks_resources(&self) -> bool {
+        let symptoms = ["Insufficient", "free ports", "Too many pods"];
+        self.not_running_reason.as_deref().is_some_and(|it| symptoms.iter().any(|s| it.contains(s)))
     }
 
     /// Whether the etcd container has ever run, in which case its volume may hold data.
@@ -313,6 +325,11 @@ impl PodView {
     pub(crate) fn has_run(&self) -> bool {
         self.running || self.started.is_some() || self.last_exit.is_some() || self.restarts > 0
     }
+}
+
+/// Whether the scheduler's `message` blames the required anti-affinity of pods that are already scheduled.
+pub(crate) fn is_repelled_by_other_pods(message: &str) -> bool {
+    message.contains("existing pods anti-affinity")
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -342,6 +359,8 @@ pub struct ClaimView {
     /// Name of the PersistentVolume, once assigned.
     pub volume: Option<String>,
     pub class: Option<String>,
+    /// The node for which the scheduler has asked the provisioner to create the volume.
+    pub selected_node: Option<String>,
     /// Whether any node can mount the volume.
     pub home: VolumeReachability,
     /// How the data on this PVC is kept. Set only if its member was dropped in a recovery from quorum loss.
@@ -363,7 +382,7 @@ pub struct ClaimView {
     pub origin_namespace: Option<String>,
     /// Whether a quorum recovery dropped the member whose data the PVC holds.
     pub is_dropped: bool,
-    /// The ID of the member that must never start from this PVC, because it was adopted beyond a quorum.
+    /// The ID of the member that must not start from this PVC, because it was adopted beyond a quorum.
     pub held_back_member: Option<u64>,
     /// The annotation that records the cluster size and pod template hash at bootstrap. Only the PVCs of the initial
     /// members have it.

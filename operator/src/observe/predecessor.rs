@@ -62,7 +62,7 @@ pub(super) fn observe_objects_of_predecessor(
     let approved = approved_predecessor_uid(cluster, identity);
     let is_pending = observed.is_adoption_pending();
     if approved.is_none() && !is_pending {
-        return;
+        return add_left_pods_to_conflicts(stores, identity, observed);
     }
     let is_offered = |uid: &str| {
         observed.awaits_restored_pvcs
@@ -92,6 +92,24 @@ pub(super) fn observe_objects_of_predecessor(
             observed.unadopted_pods.insert(ordinal, view);
         }
     }
+}
+
+/// If the user has to delete objects of an earlier cluster, the advice names that cluster's pods too.
+fn add_left_pods_to_conflicts(
+    stores: &ObjectCaches,
+    identity: &ClusterIdentity,
+    observed: &mut Observed,
+) {
+    if !observed.unowned_objects.iter().any(|it| it.is_from_earlier_cluster) {
+        return;
+    }
+    let left = (0..=MAX_CLUSTER_SIZE).filter_map(|ordinal| {
+        let name = identity.member_name(ordinal);
+        let pod = get_cached_arc(&stores.pods, &name, &identity.namespace)?;
+        uid_of_cluster_that_left(&*pod, identity)?;
+        to_unowned_object_unless_ours(identity, &*pod, &name)
+    });
+    observed.unowned_objects.extend(left);
 }
 
 /// Returns the UID of the cluster that left `object`, and the object's kind and name.

@@ -69,6 +69,10 @@ impl Observed {
         self.status_response_by_member_id(id).is_some_and(|report| report.leader.is_some())
     }
 
+    pub(crate) fn has_nospace_alarm(&self) -> bool {
+        self.all_reports().any(MemberStatusResponse::has_nospace_alarm)
+    }
+
     /// Returns the status responses of all members, including external ones.
     pub(crate) fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.reports.values().flatten().chain(self.external_members.reports())

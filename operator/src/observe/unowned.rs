@@ -44,6 +44,8 @@ pub struct UnownedObject {
     /// Describes who owns the object instead of this cluster, such as `Deployment web (apps/v1)`. More sentences with
     /// advice for the user may follow the description, so put this text last in a sentence.
     pub owner: String,
+    /// Whether an earlier EtcdCluster with the same name left the object behind.
+    pub is_from_earlier_cluster: bool,
 }
 
 /// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
@@ -234,7 +236,14 @@ pub(super) fn to_unowned_object_unless_ours<K: Resource<DynamicType = ()>>(
         ),
         (None, None) => "no known owner (it has no owner reference)".to_owned(),
     };
-    Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
+    let is_from_earlier_cluster =
+        owners.is_empty() && object.labels().contains_key(CLUSTER_UID_LABEL);
+    Some(UnownedObject {
+        kind: K::kind(&()).into_owned(),
+        name: name.to_owned(),
+        owner,
+        is_from_earlier_cluster,
+    })
 }
 
 /// Whether `owner` is this EtcdCluster or an earlier one with the same name. The API group must match too, because

@@ -66,12 +66,14 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
     let waiting = state.and_then(describe_why_container_waits);
     let unscheduled = status.and_then(unschedulable_message);
     let mut conditions = status.and_then(|it| it.conditions.as_ref()).into_iter().flatten();
+    let is_graceful = pod.metadata.deletion_grace_period_seconds != Some(0);
     PodView {
         uid: pod.uid().unwrap_or_default(),
         revision: pod.resource_version().unwrap_or_default(),
         ip: status.and_then(|status| status.pod_ip.clone()).filter(|ip| !ip.is_empty()),
         created: pod.metadata.creation_timestamp.as_ref().map(|created| created.0),
         terminating: pod.metadata.deletion_timestamp.is_some(),
+        gone_by: pod.metadata.deletion_timestamp.as_ref().filter(|_| is_graceful).map(|it| it.0),
         running: state.is_some_and(|state| state.running.is_some()),
         not_running_reason: unscheduled.or(waiting),
         ready: container.is_some_and(|container| container.ready),
@@ -165,6 +167,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         capacity: pvc_capacity(claim).cloned(),
         volume: claim.spec.as_ref().and_then(|it| it.volume_name.clone()),
         class: claim.spec.as_ref().and_then(|it| it.storage_class_name.clone()),
+        selected_node: annotations.get("volume.kubernetes.io/selected-node").cloned(),
         // `Lost` means that the PVC's volume no longer exists.
         home: if phase == Some("Lost") { Gone } else { Unknown },
         owned: is_owned_by_cluster(claim, identity),

@@ -5,11 +5,13 @@
 
 use crate::k8s::lookup::find_by_name;
 use k8s_openapi::api::core::v1::{
-    Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
+    Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim,
 };
 use kube::{Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta};
 
-use super::{AgentState, ClaimView, DroppedMemberDataRetention, Observed, VolumeReachability};
+use super::{
+    AgentState, ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability,
+};
 
 impl ClaimView {
     /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
@@ -27,6 +29,17 @@ pub(crate) async fn observe_volume_reachability(kube: &Client, observed: &mut Ob
             && let Some(volume) = &claim.volume
         {
             claim.home = lookup_volume_reachability(kube, volume).await;
+        }
+    }
+    // Some provisioners, such as local-path, never give up a selected node, and the scheduler then accepts no other.
+    let nodes = Api::<Node>::all(kube.clone());
+    for (ordinal, claim) in &mut observed.claims {
+        if !claim.has_persistent_volume()
+            && observed.pods.get(ordinal).is_some_and(PodView::is_unschedulable)
+            && let Some(node) = &claim.selected_node
+            && let Ok(None) = nodes.get_metadata_opt(node).await
+        {
+            claim.home = VolumeReachability::Gone;
         }
     }
 }
@@ -86,8 +99,7 @@ pub(crate) async fn lookup_volume_reachability(kube: &Client, volume: &str) -> V
         Ok(None) => return VolumeReachability::Gone,
         Err(_) => return VolumeReachability::Unknown,
     };
-    let required = volume.spec.and_then(|spec| spec.node_affinity?.required);
-    let terms = required.map(|required| required.node_selector_terms).unwrap_or_default();
+    let terms = node_affinity_terms(volume);
     if terms.is_empty() {
         return VolumeReachability::There;
     }
@@ -97,6 +109,36 @@ pub(crate) async fn lookup_volume_reachability(kube: &Client, volume: &str) -> V
         Ok(nodes) => volume_reachability(&terms, &nodes.items),
         Err(_) => VolumeReachability::Unknown,
     }
+}
+
+fn node_affinity_terms(volume: PersistentVolume) -> Vec<NodeSelectorTerm> {
+    let required = volume.spec.and_then(|spec| spec.node_affinity?.required);
+    required.map(|required| required.node_selector_terms).unwrap_or_default()
+}
+
+/// Whether the backup of a started in-place restore is on a volume that some nodes can mount, but none together with
+/// the volume of member 0. `None` if that does not apply or cannot be read.
+pub(super) async fn is_backup_volume_elsewhere(
+    kube: &Client,
+    namespace: &str,
+    observed: &Observed,
+) -> Option<bool> {
+    let source = observed.restore.as_ref()?.source.as_ref().ok()?;
+    let store = source.store.volume.as_ref().filter(|_| observed.stateful_set_replicas() == 0)?;
+    let own = observed.claims.get(&0).filter(|it| it.data_of.is_some() && !it.terminating)?;
+    let claims = Api::<PersistentVolumeClaim>::namespaced(kube.clone(), namespace);
+    let backup = find_by_name(&claims, &store.claim_name).await.ok()??.spec?.volume_name?;
+    let volumes = Api::<PersistentVolume>::all(kube.clone());
+    let terms = async |name: &str| {
+        let terms = node_affinity_terms(find_by_name(&volumes, name).await.ok()??);
+        (!terms.is_empty()).then_some(terms)
+    };
+    let (of_backup, of_member) = (terms(&backup).await?, terms(own.volume.as_ref()?).await?);
+    let nodes = Api::<Node>::all(kube.clone()).list_metadata(&ListParams::default()).await.ok()?;
+    let mounts =
+        |terms: &[NodeSelectorTerm], node| terms.iter().any(|it| term_matches_node(it, node));
+    let near_backup = nodes.iter().filter(|it| mounts(&of_backup, it));
+    near_backup.map(|it| !mounts(&of_member, it)).min()
 }
 
 fn volume_reachability(

@@ -132,6 +132,12 @@ pub enum RestartReason {
     Standoff,
     /// The member trusts only CAs whose private keys are lost.
     Locked,
+    /// The pod is no voter, and may have taken the node of one.
+    Displacing,
+    /// The pod belongs to a removed member, and its node does not confirm the deletion. The operator forces it.
+    NodeUnreachable,
+    /// The database is full, and the member's new pod may have a higher quota.
+    DatabaseFull,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,6 +156,19 @@ pub enum RemovalReason {
     VolumeOutdated,
     /// The learner may have corrupt data after a `CORRUPT` alarm. The operator removes it and adds it again.
     LearnerUnverified,
+    /// The learner has no node, or has one that a voter may need. It is added again once it has room.
+    NoRoom,
+    /// The member's node or zone would lower the failure tolerance. It is added again elsewhere.
+    Misplaced,
+    /// The voter has been down for `spec.replaceMemberAfter`. It is added again on a new volume.
+    Down,
+}
+
+impl RemovalReason {
+    /// Whether the operator chose the moment, as opposed to repairing something.
+    pub(super) fn is_planned(self) -> bool {
+        matches!(self, Self::ScaleDown | Self::VolumeOutdated | Self::Misplaced)
+    }
 }
 
 impl Action {
@@ -209,6 +228,10 @@ impl RestartReason {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced)
     }
 
+    fn may_lack_member(self) -> bool {
+        matches!(self, Self::VolumeGone | Self::Displacing | Self::NodeUnreachable)
+    }
+
     #[must_use]
     pub(crate) fn event_reason(self) -> &'static str {
         match self {
@@ -224,6 +247,9 @@ impl RestartReason {
             Self::Stranded => "IsolatedMemberRestarted",
             Self::Standoff => "StartupDeadlockResolved",
             Self::Locked => "TrustRenewed",
+            Self::Displacing => "NodeReleased",
+            Self::NodeUnreachable => "PodForceDeleted",
+            Self::DatabaseFull => "OutdatedPodRestarted",
         }
     }
 }
@@ -252,6 +278,9 @@ impl fmt::Display for RestartReason {
             Self::HeldBack => {
                 "its container was killed, and a new pod avoids the kubelet's restart back-off"
             }
+            Self::Displacing => "it may have taken the node that a voter needs",
+            Self::NodeUnreachable => "it belongs to a removed member, and its node is unreachable",
+            Self::DatabaseFull => "the database is full, and a new pod may have a higher quota",
             Self::Stranded => "it has had no leader for too long",
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
@@ -302,6 +331,15 @@ impl Action {
             ),
             RemoveMember { why: RemovalReason::VolumeOutdated, .. } => {
                 write!(f, "remove member {member} to add it again with a new volume")
+            }
+            RemoveMember { why: RemovalReason::Misplaced, .. } => {
+                write!(f, "remove member {member} to add it again in another node or zone")
+            }
+            RemoveMember { why: RemovalReason::NoRoom, .. } => {
+                write!(f, "remove learner {member} until it has a node and a volume")
+            }
+            RemoveMember { why: RemovalReason::Down, .. } => {
+                write!(f, "remove member {member}, which has been down for too long, to replace it")
             }
             DisarmSpaceAlarm { id } => {
                 write!(
@@ -357,7 +395,7 @@ impl Action {
                 write!(f, "switch the peer URL of member {member} to {how}")
             }
             // The pod may belong to no member.
-            Self::RestartPod { why: why @ RestartReason::VolumeGone, .. } => {
+            Self::RestartPod { why, .. } if why.may_lack_member() => {
                 write!(f, "restart pod {member}{before_reason} {why}")
             }
             Self::RestartPod { why, .. } => {

@@ -8,7 +8,7 @@ use super::{Action, DataLossEvidence, Plan, RemovalReason, RestartReason};
 use crate::{
     cluster::desired::PeerListenerTlsMode,
     etcd::Member,
-    observe::{Membership, Observed, PodView, PreRestoreBackupProgress},
+    observe::{DroppedMemberDataRetention, Membership, Observed, PreRestoreBackupProgress},
     validate::Desired,
 };
 
@@ -125,7 +125,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             findings.extend(check_pod_listens_on_new_peer_url(observed, plan));
             findings.extend(check_member_removal_keeps_quorum(observed, plan));
             findings.extend(check_restart_keeps_quorum(desired, observed, plan));
-            findings.extend(check_rolling_restart_is_safe(desired, observed, members, plan));
+            findings.extend(check_rolling_restart_is_safe(observed, members, plan));
             findings.extend(check_promotion_keeps_quorum(observed, plan));
             findings
                 .extend(check_external_member_change_approved(desired, observed, members, plan));
@@ -144,7 +144,10 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
         Action::GrowVolume { .. } | Action::WakeKubelet { .. } | Action::KeepVolume { .. } => true,
         Action::DeleteClaim { ordinal, .. } => {
             observed.stateful_set_replicas() == 0
-                && observed.claims.get(ordinal).is_some_and(|claim| !claim.has_persistent_volume())
+                && observed.claims.get(ordinal).is_some_and(|claim| {
+                    !claim.has_persistent_volume()
+                        || claim.kept == Some(DroppedMemberDataRetention::Volume)
+                })
         }
         Action::RestartPod { ordinal, .. } | Action::UpdateImage { ordinal, .. } => {
             let pod = observed.pods.get(ordinal);
@@ -315,7 +318,7 @@ fn check_force_new_cluster(
 
 fn check_data_loss_is_proven(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::RemoveMember { ordinal, id, why }) = plan.action else { return None };
-    let RemovalReason::DataLost(_) = why else { return None };
+    let (RemovalReason::DataLost(_) | RemovalReason::Down) = why else { return None };
     observed.status_response_by_member_id(id)?;
     (!observed.corruption.is_member_corrupt(id) && has_original_pvc(observed, ordinal, id))
         .then_some(AuditFinding::Unproven(id))
@@ -337,8 +340,9 @@ fn check_replacement_leaves_enough_voters(
     plan: &Plan,
 ) -> Option<AuditFinding> {
     let Some(Action::RemoveMember { id, why, .. }) = plan.action else { return None };
-    let (RemovalReason::DataLost(DataLossEvidence::VolumeGoing) | RemovalReason::VolumeOutdated) =
-        why
+    let (RemovalReason::DataLost(DataLossEvidence::VolumeGoing)
+    | RemovalReason::VolumeOutdated
+    | RemovalReason::Misplaced) = why
     else {
         return None;
     };
@@ -436,6 +440,12 @@ fn check_restart_keeps_quorum(
     if action.is_some_and(|action| is_restart_after_ca_loss(desired, observed, action)) {
         return None;
     }
+    // While a full database blocks writes, the restart that raises the quota costs clients nothing more.
+    let raises_quota =
+        matches!(action, Some(Action::RestartPod { why: RestartReason::DatabaseFull, .. }));
+    if raises_quota && observed.has_nospace_alarm() {
+        return None;
+    }
     let own =
         |member: &Member| desired.identity.ordinal_of_member(&member.peer_urls) == Some(*ordinal);
     let voters = observed.membership.members()?.iter();
@@ -447,11 +457,7 @@ fn check_restart_keeps_quorum(
 }
 
 /// Reports a rolling restart of a healthy voter if that voter is the leader, or if a learner is still joining.
-///
-/// A learner that may wait for a suitable place indefinitely does not count: one that is unschedulable, or that refills
-/// a gap beside `spec.size` voters.
 fn check_rolling_restart_is_safe(
-    desired: &Desired,
     observed: &Observed,
     members: &[Member],
     plan: &Plan,
@@ -465,13 +471,7 @@ fn check_rolling_restart_is_safe(
         return None;
     }
     let voters = members.iter().filter(|member| !member.learner).count();
-    let may_wait = |learner: &Member| {
-        desired.identity.ordinal_of_member(&learner.peer_urls).is_some_and(|it| {
-            observed.pods.get(&it).is_some_and(PodView::is_unschedulable)
-                || it < desired.size && voters == desired.size as usize
-        })
-    };
-    if members.iter().any(|member| member.learner && !may_wait(member)) {
+    if members.iter().any(|member| member.learner) {
         Some(AuditFinding::RestartBesideLearner(ordinal))
     } else if voters > 1 && observed.leader() == Some(report.member_id) {
         Some(AuditFinding::LeaderRestarted(ordinal))

@@ -5,20 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::SignedDuration;
-
 use super::{QuorumSafetyChecker, text::trim_full_stop};
-use crate::{etcd::Member, observe::Observed, validate::Desired};
+use crate::{
+    api::UnscheduledMember,
+    etcd::Member,
+    observe::{Observed, is_repelled_by_other_pods},
+    validate::Desired,
+};
 
 /// How many Raft log entries a member may be behind the leader and still count as caught up.
 ///
 /// The operator waits for a learner to catch up, because etcd refuses to promote a learner that has reached less than
 /// 90 % of the leader's log index.
 pub(super) const MAX_RAFT_ENTRIES_BEHIND_LEADER: u64 = 1000;
-
-/// How long a member must be unreachable to count as dead during a scale-down. The timeout is longer than a node
-/// reboot, so that a rebooting member is not mistaken for a dead one.
-pub(super) const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
 pub(super) struct ClusterWithKnownMembers<'a> {
@@ -109,6 +108,38 @@ impl<'a> ClusterWithKnownMembers<'a> {
 
     pub(super) fn is_resizing(&self) -> bool {
         self.has_learners() || self.voter_count() != self.desired.size
+    }
+
+    /// Whether a membership change delays restarts, fencing and defragmentation.
+    ///
+    /// A change that waits for room may do so indefinitely, so it does not, unless a restart would cost two voters their
+    /// quorum or give a node to the pod of a gap. Even then it does not if the voters' own anti-affinity is the obstacle,
+    /// which they keep until they restart.
+    pub(super) fn is_change_in_progress(&self) -> bool {
+        let unscheduled = self.recorded_unscheduled_member().filter(|_| !self.has_learners());
+        let can_spare_voter =
+            self.voter_count() != 2 && self.highest_ordinal() < Some(self.lowest_free_ordinal());
+        let only_waits =
+            unscheduled.is_some_and(|it| can_spare_voter || is_repelled_by_other_pods(&it.message));
+        self.is_resizing() && !only_waits
+    }
+
+    /// Returns the new member that has found no room, according to the status.
+    pub(super) fn recorded_unscheduled_member(&self) -> Option<&'a UnscheduledMember> {
+        self.observed.status.membership_change.as_ref()?.unscheduled.as_ref()
+    }
+
+    pub(super) fn recorded_unscheduled_ordinal(&self) -> Option<u32> {
+        self.desired.identity.ordinal_of_name(&self.recorded_unscheduled_member()?.name)
+    }
+
+    /// Whether each ordinal below `spec.size` has a member.
+    pub(super) fn has_every_ordinal(&self) -> bool {
+        self.lowest_free_ordinal() >= self.desired.size
+    }
+
+    pub(super) fn lowest_free_ordinal(&self) -> u32 {
+        (0..).find(|it| !self.members.contains_key(it)).unwrap_or(0)
     }
 
     /// Whether the cluster has any learner, managed or external.

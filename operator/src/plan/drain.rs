@@ -17,12 +17,13 @@ impl Action {
     /// Returns the ordinal of the member that must leave the client Service before this action.
     #[must_use]
     pub fn member_to_drain(&self, observed: &Observed) -> Option<u32> {
-        use RemovalReason::{DataLost, ScaleDown, VolumeOutdated};
+        use RemovalReason::{DataLost, Misplaced, ScaleDown, VolumeOutdated};
         let target = match self {
             Self::RestartPod { ordinal, why, .. } if why.can_be_postponed() => *ordinal,
             Self::RemoveMember {
                 ordinal,
-                why: ScaleDown | VolumeOutdated | DataLost(DataLossEvidence::VolumeGoing),
+                why:
+                    ScaleDown | VolumeOutdated | Misplaced | DataLost(DataLossEvidence::VolumeGoing),
                 ..
             } => *ordinal,
             _ => return None,

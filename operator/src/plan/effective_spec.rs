@@ -19,9 +19,8 @@ use super::{
 };
 use crate::{
     api::version::{EtcdVersion, MIN_ETCD_VERSION_FOR_RESTORE},
-    etcd::MemberStatusResponse,
     observe::{Observed, PodView},
-    resources::kept_template::hash_before_repairs,
+    resources::{kept_template::hash_before_repairs, member_config::highest_quota_bytes},
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
 };
 
@@ -71,7 +70,9 @@ pub(crate) fn choose_effective_spec(
             || is_waiting_for_pre_upgrade_backup(desired, observed, running.version)
             || external_members::is_any_external_member_on_other_minor(desired, observed)
     });
-    let is_applied = observed.stateful_set_replicas() > 0;
+    // An in-place restore stops all members, but does not release the edits that wait.
+    let is_applied = observed.stateful_set_replicas() > 0
+        || observed.stateful_set.is_some() && observed.status.cluster_id.is_some();
     // If all pods match the spec, no edit is pending. The template may still hold an edit that the user has reverted.
     let is_outdated = |hash: &Option<String>| hash.as_ref() != Some(&desired.template_hash);
     let has_pending_edit = if observed.pods.is_empty() {
@@ -221,6 +222,11 @@ pub(super) fn repairs_of_kept_template(
             repairs.insert(TemplateRepair::Resources);
         }
     }
+    let (quota, live) = (desired.options.effective_quota_bytes(), observed.config.as_ref());
+    let is_raised = || live.and_then(highest_quota_bytes).is_some_and(|it| it < quota);
+    if observed.has_nospace_alarm() && is_raised() {
+        repairs.insert(TemplateRepair::Quota(quota));
+    }
     let applied = observed.stateful_set.as_ref().and_then(|it| it.image.as_deref());
     if applied.and_then(version_from_image) != Some(desired.version) {
         repairs.remove(&TemplateRepair::Image);
@@ -252,9 +258,7 @@ fn could_edited_spec_repair_cluster(
     observed: &Observed,
     now: Timestamp,
 ) -> bool {
-    // The repair of a full database is a larger quota.
-    observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
-        || lost_ca::has_member_trusting_only_lost_cas(observed)
+    lost_ca::has_member_trusting_only_lost_cas(observed)
         || login::would_spec_give_operator_a_login(desired, observed)
         || broken_pods(desired, observed, now)
             .any(|it| may_any_setting_be_the_cause(desired, observed, it))

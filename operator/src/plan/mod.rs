@@ -41,18 +41,20 @@ use jiff::Timestamp;
 pub use membership::data_loss::DataLossEvidence;
 pub(crate) use membership::{
     deleted_claim::name_of_member_with_deleted_pvc,
-    evacuate::deleted_pvc_wait_reason,
-    grow::LEARNER_NO_PROGRESS_TIMEOUT,
+    learner::LEARNER_NO_PROGRESS_TIMEOUT,
     removal_backup::is_pre_removal_backup_due,
     split_brain::{SplitBrainVerdict, detect_split_brain, recorded_split_brain_condition},
 };
-use membership::{evacuate, external_members, external_removal, last_copy, split_brain};
+use membership::{
+    external_members, external_removal, last_copy, progress, split_brain, target, vacancy,
+};
 use outcome::PlannerRuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
+use pods::restart_guard;
 pub(crate) use pods::{
-    fence::is_fence_requested, maintenance::must_defer_maintenance,
-    rollout::is_rendered_by_newer_operator,
+    fence::is_fence_requested, maintenance::is_outside_maintenance_window,
+    restart_guard::deleted_pvc_wait_reason, rollout::is_rendered_by_newer_operator,
 };
 pub use precondition::Precondition;
 pub(crate) use recovery::approval::{highest_commit_index, is_recovery_approval_expired};
@@ -67,7 +69,7 @@ pub(crate) use storage::{
     defragment::{enforced_quota_bytes, why_database_space_is_unmanaged},
     downgrade::is_downgrade_prepared,
     outdated_volumes::refused_volume_size,
-    volumes::{are_volumes_expanding, largest_volume_size},
+    volumes::{are_volumes_expanding, largest_volume_size, reported_volume_size},
 };
 pub use task::{BackupReason, Task};
 pub use waiting::Waiting;
@@ -77,7 +79,7 @@ pub use crate::resources::{
     kept_template::TemplateRepair, placement::PreferredPlace, seed_pod::InitialCluster,
 };
 use crate::{
-    api::NextStep,
+    api::{MembershipChange, NextStep},
     etcd::{LOGIN_REQUIRED_MESSAGE, Member},
     observe::{Membership, Observed},
     resources::member_config,
@@ -103,6 +105,8 @@ pub struct Plan {
     pub template_repairs: BTreeSet<TemplateRepair>,
     /// Where the scheduler should put the next new member.
     pub preferred_place: PreferredPlace,
+    /// The progress of the membership change, for the status. Meaningful only while the membership is known.
+    pub membership_change: Option<MembershipChange>,
     /// Whether the volumes are being shrunk: new PVCs get the size in the spec instead of the larger existing size.
     pub shrinks_volumes: bool,
     /// The action that would be taken if the cluster were not paused.
@@ -156,6 +160,9 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
         plan.config = plan.config.map(|files| member_config::with_live_settings(files, live));
+        if let Some(quota) = storage::full_database::released_quota(desired, observed) {
+            plan.config = plan.config.map(|files| member_config::with_quota(files, quota));
+        }
     }
     if desired.paused { restrict_plan_while_paused(plan) } else { plan }
 }
@@ -166,6 +173,7 @@ fn restrict_plan_while_paused(plan: Plan) -> Plan {
     Plan {
         tasks: plan.tasks.into_iter().filter(|task| !task.affects_members()).collect(),
         on_hold: plan.action,
+        membership_change: plan.membership_change,
         waiting: plan.waiting,
         approvals: plan.approvals,
         options: plan.options,
@@ -194,7 +202,7 @@ fn plan_next_step_for_members(desired: &Desired, observed: &Observed, now: Times
     let mut plan = match restore::in_place::plan_in_place_restore(desired, observed, now) {
         Some(plan) => with_pod_repair_during_restore(plan, desired, observed, now)
             .with_rule(names::RESTORE_IN_PLACE),
-        None => match evacuate::postpone_scale_to_zero(desired, observed) {
+        None => match restart_guard::postpone_scale_to_zero(desired, observed) {
             Some(first) => plan_for_membership_state(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
@@ -267,8 +275,9 @@ fn plan_without_quorum(
     let mut plan = plan_for_unknown_membership(desired, observed, now, no_quorum_reason);
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
-    let guarded = planned
-        .map(|action| evacuate::replace_restart_that_would_lose_data(desired, observed, action));
+    let guarded = planned.map(|action| {
+        restart_guard::replace_restart_that_would_lose_data(desired, observed, action)
+    });
     if let Some(ordinal) = ordinal.filter(|_| matches!(guarded, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
@@ -293,6 +302,11 @@ fn plan_for_unknown_membership(
 ) -> Plan {
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
+        if let Some(plan) =
+            plan_exchange_of_held_back_member(desired, observed, now, no_quorum_reason)
+        {
+            return plan;
+        }
         let plan = recovery::recover::plan_response_to_quorum_loss(
             desired,
             observed,
@@ -329,6 +343,19 @@ fn plan_for_unknown_membership(
     }
     let waiting = (live > 0 || !observed.pods.is_empty()).then_some(Waiting::Stopping);
     Plan { replicas: Some(0), protected_voters, waiting, ..Plan::default() }
+}
+
+fn plan_exchange_of_held_back_member(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+    why: &str,
+) -> Option<Plan> {
+    let restoring = Some(bootstrap::held_back::exchange_held_back_member(desired, observed, now)?);
+    let (why, trouble) = (why.to_owned(), describe_first_pod_problem(desired, observed));
+    let waiting = Some(Waiting::MembershipUnknown { why, trouble, advice: None });
+    let objects = recovery::recover::plan_objects_for_last_known_members(desired, observed);
+    Some(Plan { restoring, waiting, ..objects }.with_rule(names::RECOVER))
 }
 
 fn plan_for_known_membership(
@@ -371,33 +398,43 @@ fn plan_for_known_membership(
             ..Plan::wait(Waiting::Stopping)
         };
     }
-    // The external members keep quorum without ours.
-    let externals_keep_quorum =
-        observed.status.guest && external_members::external_members_have_quorum(&cluster);
+    Plan { config: Some(files()), ..plan_from_rules(&cluster, now) }
+}
+
+fn plan_from_rules(cluster: &ClusterWithKnownMembers<'_>, now: Timestamp) -> Plan {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let target = target::choose_target(cluster, now);
+    let (step, rule) = rules::evaluate_rules_and_name_deciding_rule(cluster, now);
     let mut plan = Plan {
-        config: Some(files()),
-        replicas: Some(cluster.replicas_to_cover_all_members()),
-        protected_voters: if externals_keep_quorum {
-            1
-        } else {
-            cluster.voter_count().max(desired.size)
-        },
+        replicas: Some(vacancy::replicas(cluster, &target, now)),
+        protected_voters: count_protected_voters(cluster, &step),
         shrinks_volumes: storage::outdated_volumes::should_shrink_volumes(desired, observed),
-        preferred_place: placement::place_of_leaving_voter(&cluster),
+        membership_change: progress::record_progress(cluster, &target, now),
+        preferred_place: target.place,
+        rule,
         ..Plan::default()
     };
-    let (step, rule) = rules::evaluate_rules_and_name_deciding_rule(&cluster, now);
-    plan.rule = rule;
     match step {
         PlannerRuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
         PlannerRuleOutcome::Wait(waiting) => {
-            plan.approvals.extend(external_removal::suggested_removal_approval(&cluster, &waiting));
+            plan.approvals.extend(external_removal::suggested_removal_approval(cluster, &waiting));
+            plan.options.extend(next_steps::step_to_replace_down_voter(cluster, now));
             plan.waiting = Some(waiting);
         }
         PlannerRuleOutcome::Settled => {}
     }
-    plan.with_advice(evacuate::advice_if_restart_would_lose_data(desired, observed))
+    plan.with_advice(restart_guard::advice_if_restart_would_lose_data(desired, observed))
         .with_action_and_rule(rules::evaluate_grow_volumes_rule(desired, observed))
+}
+
+/// The budget counts the actual voters, so that a new member delays no drain. It rises just before a promotion. Two
+/// voters count as three if the spec asks for that many, because the budget for two allows an eviction.
+fn count_protected_voters(cluster: &ClusterWithKnownMembers<'_>, step: &PlannerRuleOutcome) -> u32 {
+    if cluster.observed.status.guest && external_members::external_members_have_quorum(cluster) {
+        return 1;
+    }
+    let promotes = matches!(step, PlannerRuleOutcome::Act(Action::Promote { .. }));
+    (cluster.voter_count() + u32::from(promotes)).max(cluster.desired.size.min(3))
 }
 
 /// Returns the plan for a cluster in which a member has an unexpected or duplicate peer URL. The plan only waits: it

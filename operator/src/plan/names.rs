@@ -36,7 +36,8 @@ variant_names! {
     VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
     BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses, RemovalBeforeRollout,
-    CorruptAlarm, ExternalClusterRecreated, OnlyEndpoint, DataDiffers, NoRoomForSpare, Misplaced,
+    CorruptAlarm, ExternalClusterRecreated, OnlyEndpoint, DataDiffers, NoRoomForSpare, NoRoom,
+    Moving,
 }
 
 /// Defines name constants for the planner rules not in `PLANNER_RULES_BY_PRIORITY`. See

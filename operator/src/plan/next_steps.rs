@@ -1,16 +1,19 @@
 //! The steps with which the user can end each wait of the planner. A wait without steps ends by itself.
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
     ClusterWithKnownMembers, Plan, Waiting,
-    membership::{corruption, data_loss::is_volume_unmountable},
+    membership::{corruption, data_loss::is_volume_unmountable, downtime},
     pending_approvals::pending_approvals,
     pods::login::would_spec_give_operator_a_login,
 };
 use crate::{
+    agent::protocol::{LATEST_RESTORE_TARGET, split_failure_text_and_restorable_revision},
     api::{
-        FENCED_ANNOTATION, Need, NextStep, PendingApproval, StepAction,
+        BackupWaitReason, DEFAULT_REPLACE_MEMBER_AFTER, FENCED_ANNOTATION, Need, NextStep,
+        PendingApproval, StepAction,
         StepLoss::{AllData, Nothing, OneCopy, RecentWrites},
         version::EtcdVersion,
     },
@@ -18,7 +21,7 @@ use crate::{
         MAINTENANCE_ANNOTATION, RECOVER_QUORUM_ANNOTATION, REMOVE_MEMBERS_ANNOTATION,
         RESTORE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
     },
-    observe::{DeletedClusterWithRetainedPvcs, Observed, VolumeReachability},
+    observe::{AgentState, DeletedClusterWithRetainedPvcs, Observed, VolumeReachability},
     validate::{Desired, patch_for_dropped_settings},
 };
 
@@ -47,8 +50,10 @@ fn with_split_brain_guard(desired: &Desired, observed: &Observed, mut step: Next
             if [RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION].contains(&key.as_str()))
     };
     let has_external = observed.external_members_in_status(&desired.identity).next().is_some();
-    if has_external && step.actions.iter().any(forms_new_cluster) {
-        step.actions.insert(0, Need::StoppedExternalMembers.action());
+    let guard = Need::StoppedExternalMembers.action();
+    if has_external && step.actions.iter().any(forms_new_cluster) && !step.actions.contains(&guard)
+    {
+        step.actions.insert(0, guard);
     }
     step
 }
@@ -94,6 +99,8 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         Waiting::RestorePending { .. } if observed.leader().is_none() => {
             vec![step_to_cancel_restore()]
         }
+        Waiting::RestorePending { .. } => steps_for_failing_safety_backup(observed),
+        Waiting::NotOurs(_) => Vec::from_iter(step_to_delete_objects_of_earlier_cluster(observed)),
         Waiting::VersionRefused(error) => vec![step_to_run(error.next_possible_version())],
         Waiting::SpecRefused { .. } => {
             let dropped = patch_for_dropped_settings(desired);
@@ -107,13 +114,6 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
             vec![edit("keep the StorageClass", &json!({"storage": {"storageClassName": has}}))]
         }
         Waiting::NoRoomForSpare { .. } => one("make room for a spare member", Need::Node.action()),
-        Waiting::Misplaced { member, id, .. } => vec![
-            NextStep::harmless("keep the failure tolerance", Need::Node.action_for(member)),
-            NextStep::harmless(
-                "accept a lower failure tolerance",
-                StepAction::etcdctl(&["member", "promote", &format!("{id:x}")]),
-            ),
-        ],
         Waiting::Fenced { .. } | Waiting::NotFenced { .. } => {
             one("run all members", StepAction::remove_annotation(FENCED_ANNOTATION))
         }
@@ -137,6 +137,22 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns the step that replaces a voter that has long been down, if the operator will not do that itself.
+pub(super) fn step_to_replace_down_voter(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> Option<NextStep> {
+    let (ordinal, _) = cluster.voters().find(|voter| {
+        let since = downtime::replaceable_since(cluster, *voter, now);
+        since.is_some_and(|it| now.duration_since(it) >= DEFAULT_REPLACE_MEMBER_AFTER)
+            && downtime::replacement_time(cluster, *voter, now).is_none()
+            && cluster.observed.is_pvc_intact(voter.0)
+    })?;
+    let identity = &cluster.desired.identity;
+    let goal = format!("replace {}, if it will not return", identity.member_name(ordinal));
+    Some(NextStep::new(goal, OneCopy, [StepAction::delete("pvc", identity.pvc_name(ordinal))]))
 }
 
 fn steps_for_missing_login() -> Vec<NextStep> {
@@ -187,22 +203,66 @@ fn steps_for_leftover_pvcs(
 fn steps_for_unmountable_seed_volumes(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
     let stuck = observed.seeds.iter().find(|(ordinal, seed)| {
         let claim = observed.claims.get(ordinal).filter(|it| it.bound && !it.terminating);
-        claim.is_some() && !seed.pod.terminating && is_volume_unmountable(&seed.pod, claim)
+        // An empty volume may tie the pod to a node that another member has taken since.
+        let is_displaced =
+            seed.pod.not_running_reason.as_ref().is_some_and(|it| it.contains("anti-affinity"))
+                && claim.is_some_and(|it| it.data_of.is_none() && it.restored.is_none());
+        let is_stuck = is_displaced || is_volume_unmountable(&seed.pod, claim);
+        claim.is_some() && !seed.pod.terminating && is_stuck
     });
     let deletion = |ordinal| StepAction::delete("pvc", desired.identity.pvc_name(ordinal));
     Vec::from_iter(stuck.map(|(it, _)| NextStep::harmless("use a new volume", deletion(*it))))
 }
 
+fn step_to_delete_objects_of_earlier_cluster(observed: &Observed) -> Option<NextStep> {
+    let left = observed.unowned_objects.iter().filter(|it| it.is_from_earlier_cluster);
+    let deletions: Vec<_> =
+        left.map(|it| StepAction::delete(&it.kind.to_lowercase(), &it.name)).collect();
+    let goal = "free the names, if the earlier cluster no longer serves clients";
+    (!deletions.is_empty()).then(|| NextStep::new(goal, Nothing, deletions))
+}
+
+fn steps_for_failing_safety_backup(observed: &Observed) -> Vec<NextStep> {
+    match observed.restore_request.as_ref().and_then(|it| it.backup_reason) {
+        Some(BackupWaitReason::AttemptFailed | BackupWaitReason::UploadFailed) => vec![
+            NextStep::harmless("complete the safety backup", Need::BackupStore.action()),
+            step_to_cancel_restore(),
+        ],
+        _ => Vec::new(),
+    }
+}
+
 fn steps_for_failing_restore(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
+    let wait = || NextStep::harmless("provide the missing file", Need::BackupStore.action());
+    let gap = step_to_restore_up_to_gap(observed).into_iter().flat_map(|it| [wait(), it]);
     if observed.status.cluster_id.is_none() {
-        return vec![step_to_drop_bootstrap()];
+        return gap.chain([step_to_drop_bootstrap()]).collect();
     }
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let new_volume = claim.filter(|it| it.home == VolumeReachability::Gone).map(|_| {
         let deletion = StepAction::delete("pvc", desired.identity.pvc_name(0));
         NextStep::new("restore onto a new volume, if the old one is lost", OneCopy, [deletion])
     });
-    new_volume.into_iter().chain([step_to_cancel_restore()]).collect()
+    new_volume.into_iter().chain(gap).chain([step_to_cancel_restore()]).collect()
+}
+
+/// Returns the step that gives up the writes after a gap in the backups. It stands while the next attempt runs.
+fn step_to_restore_up_to_gap(observed: &Observed) -> Option<NextStep> {
+    let pod = observed.restore.as_ref()?.pod.as_ref();
+    let Some(AgentState::Failed { message, .. }) = pod.map(|it| &it.state) else {
+        let mut recorded = observed.status.next_steps.iter();
+        return recorded.find(|it| it.reason == "Restoring" && it.loses == RecentWrites).cloned();
+    };
+    let revision = split_failure_text_and_restorable_revision(message).1?;
+    let action = match observed.restore_request.as_ref() {
+        Some(it) if observed.status.cluster_id.is_some() => {
+            let request = it.value.replace(LATEST_RESTORE_TARGET, &format!("@{revision}"));
+            StepAction::annotate(RESTORE_ANNOTATION, request)
+        }
+        _ => StepAction::patch_spec(&json!({"bootstrap": {"restore": {"to": revision}}})),
+    };
+    let goal = format!("restore revision {revision}, the last before the missing file");
+    Some(NextStep::new(goal, RecentWrites, [action]))
 }
 
 fn steps_for_refused_join(desired: &Desired, observed: &Observed) -> Vec<NextStep> {

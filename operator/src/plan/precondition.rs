@@ -138,9 +138,8 @@ fn preconditions_for_member_removal(
     observed: &Observed,
 ) -> Vec<Option<Precondition>> {
     let cause = match why {
-        RemovalReason::ScaleDown | RemovalReason::VolumeOutdated => {
-            Some(Precondition::IsTooMany(id))
-        }
+        _ if why.is_planned() => Some(Precondition::IsTooMany(id)),
+        RemovalReason::Down => Some(Precondition::OthersKeepVolumes(id)),
         RemovalReason::DataLost(loss) => Some(Precondition::IsLost(ordinal, loss)),
         _ => None,
     };
@@ -150,11 +149,11 @@ fn preconditions_for_member_removal(
         && observed.is_pvc_intact(ordinal);
     // Unlike other members with a data loss, this one still serves a full copy.
     let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLossEvidence::VolumeGoing);
-    let is_planned = matches!(why, RemovalReason::ScaleDown | RemovalReason::VolumeOutdated);
     let has_copy = observed.status_response_by_member_id(id).is_some_and(|it| !it.learner);
     vec![
         // First, because it can take long.
-        (has_copy && (is_planned || runs_on_deleted_pvc)).then_some(Precondition::HaveSameData),
+        (has_copy && (why.is_planned() || runs_on_deleted_pvc))
+            .then_some(Precondition::HaveSameData),
         must_keep_volume.then_some(Precondition::KeepsVolume(ordinal)),
         cause,
         runs_on_deleted_pvc.then_some(Precondition::OthersKeepVolumes(id)),
@@ -175,7 +174,8 @@ fn preconditions_for_adding_learner(observed: &Observed) -> Vec<Option<Precondit
         let is_usable = observed.claims.get(ordinal).is_some_and(ClaimView::has_persistent_volume);
         (!is_usable).then_some(Precondition::LacksClaim(*ordinal))
     };
-    serving.map(precondition).collect()
+    // A new member copies the leader, so a later comparison might not tell which copy is corrupt.
+    [Some(Precondition::HaveSameData)].into_iter().chain(serving.map(precondition)).collect()
 }
 
 /// Returns what must still be true right before a pod is restarted, for example that its node is not cordoned.
@@ -184,9 +184,12 @@ fn restart_preconditions(
     why: RestartReason,
     observed: &Observed,
 ) -> Vec<Option<Precondition>> {
-    let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_be_postponed());
+    let (pod, is_outdated) =
+        (observed.pods.get(&ordinal), why.can_be_postponed() || why == RestartReason::DatabaseFull);
     // A quorum recovery restarts the pod even if its node is cordoned.
-    let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver);
+    let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver)
+        // These pods need no node afterwards.
+        || matches!(why, RestartReason::NodeUnreachable | RestartReason::Displacing);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     let is_volume_gone = why == RestartReason::VolumeGone;

@@ -7,18 +7,15 @@ use jiff::Timestamp;
 
 use super::{
     Action, ClusterWithKnownMembers, Plan, Waiting,
-    membership::{
-        corruption, evacuate, external_members, external_removal, grow, peer_urls, replace,
-        replace_volumes, shrink,
-    },
+    membership::{corruption, downtime, external_members, external_removal, peer_urls, procedure},
     names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
     outcome::PlannerRuleOutcome,
     pods::{
-        blocking_pod, crash_backoff, fence, isolated_member, login, lost_ca, rollout,
-        startup_deadlock,
+        blocking_pod, crash_backoff, fence, isolated_member, login, lost_ca, restart_guard,
+        rollout, startup_deadlock, unusable_pod,
     },
     recovery::recover,
-    storage::{defragment, downgrade, outdated_volumes, volumes},
+    storage::{claim_template, defragment, downgrade, outdated_volumes, volumes},
 };
 use crate::{observe::Observed, validate::Desired};
 
@@ -29,18 +26,20 @@ type PlannerRuleForQuorumLoss = fn(&Desired, &Observed, Timestamp) -> Option<Act
 
 const ROLLING_RESTART_RULE: &str = "restart outdated members";
 
-/// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
+/// The rules in priority order: repairs of pods, the membership procedure, and, once the
 /// membership is stable, rolling restarts and defragmentation.
 const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRuleForQuorumLoss>);
-    25] = [
+    19] = [
     (
         "restart unusable pods",
-        replace::restart_pod_that_cannot_start_etcd,
-        Some(replace::plan_restart_of_pod_with_lost_volume),
+        unusable_pod::restart_pod_that_cannot_start_etcd,
+        Some(unusable_pod::plan_restart_of_pod_with_lost_volume),
     ),
     (
         "restart pods that block another member's pod",
-        |cluster, _| action_to_rule_outcome(blocking_pod::restart_pod_blocking_member_pod(cluster)),
+        |cluster, _| {
+            PlannerRuleOutcome::from(blocking_pod::restart_pod_blocking_member_pod(cluster))
+        },
         Some(|desired, observed, _| {
             blocking_pod::restart_blocking_pod_during_quorum_loss(desired, observed)
         }),
@@ -53,7 +52,7 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
     (
         "restart members that trust only lost CAs",
         |&ClusterWithKnownMembers { desired, observed, .. }, now| {
-            action_to_rule_outcome(lost_ca::restart_member_trusting_only_lost_cas(
+            PlannerRuleOutcome::from(lost_ca::restart_member_trusting_only_lost_cas(
                 desired, observed, now,
             ))
         },
@@ -62,7 +61,7 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
     (
         "skip the restart back-off of containers",
         |&ClusterWithKnownMembers { desired, observed, .. }, now| {
-            action_to_rule_outcome(crash_backoff::recreate_pod_to_skip_backoff(
+            PlannerRuleOutcome::from(crash_backoff::recreate_pod_to_skip_backoff(
                 desired, observed, now,
             ))
         },
@@ -71,48 +70,37 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
     (
         "start members that are no longer fenced",
         |&ClusterWithKnownMembers { desired, observed, .. }, _| {
-            action_to_rule_outcome(fence::restart_unfenced_member(desired, observed))
+            PlannerRuleOutcome::from(fence::restart_unfenced_member(desired, observed))
         },
         Some(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
     ),
     (
         "make the kubelet resync a stuck pod",
         |cluster, now| {
-            action_to_rule_outcome(crash_backoff::wake_kubelet_for_stuck_pod(cluster.observed, now))
+            PlannerRuleOutcome::from(crash_backoff::wake_kubelet_for_stuck_pod(
+                cluster.observed,
+                now,
+            ))
         },
         Some(|_, observed, now| crash_backoff::wake_kubelet_for_stuck_pod(observed, now)),
     ),
     (
         "break a startup deadlock of new members",
         |cluster, now| {
-            action_to_rule_outcome(startup_deadlock::restart_deadlocked_member(cluster, now))
+            PlannerRuleOutcome::from(startup_deadlock::restart_deadlocked_member(cluster, now))
         },
         None,
     ),
     (
         "restart isolated members",
         |cluster, now| {
-            action_to_rule_outcome(isolated_member::restart_isolated_voter(cluster, now))
+            PlannerRuleOutcome::from(isolated_member::restart_isolated_voter(cluster, now))
         },
         Some(isolated_member::restart_isolated_voter_if_leaderless),
     ),
-    ("promote learners", grow::reconcile_learners, None),
-    ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
     ("disarm CORRUPT alarms", |cluster, _| corruption::clear_corrupt_alarm(cluster), None),
-    (
-        "delete the PVCs of removed members",
-        |cluster, _| shrink::delete_pvc_of_removed_member(cluster),
-        None,
-    ),
     ("update peer URLs", |cluster, _| peer_urls::update_peer_url(cluster), None),
-    (
-        "replace members whose PVC was deleted",
-        |cluster, _| evacuate::replace_member_whose_pvc_was_deleted(cluster),
-        None,
-    ),
-    ("replace outdated volumes", replace_volumes::replace_outdated_volumes, None),
-    ("add members", |cluster, _| grow::add_next_member(cluster), None),
-    ("remove members", shrink::remove_surplus_member, None),
+    ("change the membership", procedure::next_membership_step, None),
     (
         "remove external members",
         |cluster, _| external_members::remove_external_member_if_approved(cluster),
@@ -130,7 +118,7 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
     (
         "update the volume claim template",
         |cluster, now| {
-            action_to_rule_outcome(replace_volumes::plan_claim_template_update(cluster, now))
+            PlannerRuleOutcome::from(claim_template::plan_claim_template_update(cluster, now))
         },
         None,
     ),
@@ -147,37 +135,20 @@ pub(crate) fn is_rolling_restart(plan: &Plan) -> bool {
     plan.rule == Some(ROLLING_RESTART_RULE)
 }
 
-fn action_to_rule_outcome(action: Option<Action>) -> PlannerRuleOutcome {
-    action.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Act)
-}
-
 /// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
 pub(super) fn evaluate_rules_and_name_deciding_rule(
     cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
 ) -> (PlannerRuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let guard = |action| {
-        let action = corruption::block_scaling_while_data_differs(cluster, action)?;
-        evacuate::replace_restart_that_would_lose_data(desired, observed, action)
-    };
     match finish_recovery_or_remove_lost_voter(cluster, now) {
         PlannerRuleOutcome::Settled => {}
-        PlannerRuleOutcome::Act(action) => {
-            return (
-                guard(action).map_or_else(PlannerRuleOutcome::Wait, PlannerRuleOutcome::Act),
-                Some(RECOVER),
-            );
-        }
-        wait @ PlannerRuleOutcome::Wait(_) => return (wait, Some(RECOVER)),
+        decided => return (restart_guard::guard_outcome(cluster, decided), Some(RECOVER)),
     }
     let mut waiting = None;
     for (name, rule, _) in PLANNER_RULES_BY_PRIORITY {
-        match rule(cluster, now) {
-            PlannerRuleOutcome::Act(action) => match guard(action) {
-                Ok(action) => return (PlannerRuleOutcome::Act(action), Some(name)),
-                Err(reason) => waiting = waiting.or(Some((reason, name))),
-            },
+        match restart_guard::guard_outcome(cluster, rule(cluster, now)) {
+            action @ PlannerRuleOutcome::Act(_) => return (action, Some(name)),
             PlannerRuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),
             PlannerRuleOutcome::Settled => {}
         }
@@ -185,12 +156,13 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
     if let Some((reason, name)) = waiting {
         return (PlannerRuleOutcome::Wait(reason), Some(name));
     }
-    let settled = match (report_unhealthy_voter(cluster), report_rejected_spec(desired, observed)) {
-        (PlannerRuleOutcome::Settled, PlannerRuleOutcome::Settled) => {
-            external_members::report_external_members(cluster)
-        }
-        (PlannerRuleOutcome::Settled, decided) | (decided, _) => decided,
-    };
+    let settled =
+        match (report_unhealthy_voter(cluster, now), report_rejected_spec(desired, observed)) {
+            (PlannerRuleOutcome::Settled, PlannerRuleOutcome::Settled) => {
+                external_members::report_external_members(cluster)
+            }
+            (PlannerRuleOutcome::Settled, decided) | (decided, _) => decided,
+        };
     (settled, None)
 }
 
@@ -203,7 +175,7 @@ fn finish_recovery_or_remove_lost_voter(
     let outcome = recover::finish_recovery(cluster, now);
     if matches!(outcome, PlannerRuleOutcome::Wait(Waiting::QuorumAtRisk { .. }))
         && let step @ PlannerRuleOutcome::Act(_) =
-            replace::remove_member_with_lost_data(cluster, now)
+            procedure::remove_member_with_lost_data(cluster, now)
     {
         return step;
     }
@@ -223,7 +195,7 @@ pub(super) fn find_repair_safe_without_quorum(
     let found = rules.find_map(|(name, rule)| {
         let action = rule(desired, observed, now)?;
         Some((
-            evacuate::replace_restart_that_would_lose_data(desired, observed, action).ok()?,
+            restart_guard::replace_restart_that_would_lose_data(desired, observed, action).ok()?,
             name,
         ))
     });
@@ -261,15 +233,22 @@ impl Observed {
     }
 }
 
-fn report_unhealthy_voter(cluster: &ClusterWithKnownMembers<'_>) -> PlannerRuleOutcome {
+fn report_unhealthy_voter(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> PlannerRuleOutcome {
     let Some(id) = cluster.gate.unhealthy_voters().next() else {
         return PlannerRuleOutcome::Settled;
     };
     if let Some(waiting) = fence::why_fence_delays_scaling(cluster) {
         return PlannerRuleOutcome::Wait(waiting);
     }
+    let voter = cluster.voters().find(|(_, it)| it.id == id);
+    let replacement = voter.and_then(|it| downtime::replacement_time(cluster, it, now));
+    let replacement = replacement.filter(|_| cluster.observed.status.reports_quorum());
     let why = [
         Some(cluster.why_member_is_unhealthy(id)),
+        replacement.map(|it| format!("If it stays down until {it:.0}, the operator replaces it")),
         external_removal::advice_to_remove_external_member(cluster, id),
     ];
     let why = why.into_iter().flatten().collect::<Vec<_>>().join(". ");

@@ -11,6 +11,7 @@ mod members;
 mod mismatch;
 mod next_steps;
 mod nospace;
+mod progress;
 mod restore;
 mod stopped;
 mod transitions;
@@ -33,9 +34,9 @@ use crate::{
     observe::{DroppedMemberDataRetention, Membership, Observed, PodView},
     plan::{
         EmptyClusterBootstrapStep, Plan, QuorumSafetyChecker, Waiting, highest_commit_index,
-        is_recovery_approval_expired, is_rendered_by_newer_operator, largest_volume_size,
+        is_recovery_approval_expired, is_rendered_by_newer_operator,
         next_steps::step_to_correct_spec, pending_approvals, recorded_split_brain_condition,
-        refused_volume_size, unrecorded_cluster_id_after_restore,
+        refused_volume_size, reported_volume_size, unrecorded_cluster_id_after_restore,
     },
     validate::{Desired, InvalidSpec},
 };
@@ -59,6 +60,8 @@ pub fn compute_status(
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let mut status = status_without_next_steps(desired, observed, plan, outcome, now);
+    status.membership_change = progress::membership_change(desired, observed, plan);
+    status.planned_restart = progress::planned_restart(desired, observed, outcome, now);
     status.next_steps =
         next_steps::find_steps(desired, observed, plan, outcome, &status.conditions, now);
     next_steps::with_deadline(status, now)
@@ -103,7 +106,7 @@ fn status_without_next_steps(
         version: highest_member_version(observed)
             .or_else(|| external_members::join_target_version(joined?))
             .or_else(|| seeded.and_then(|_| restore::version_of_restored_data(desired, observed))),
-        volume_size: largest_volume_size(observed),
+        volume_size: reported_volume_size(desired, observed),
         refused_volume_size: refused_volume_size(desired, observed),
         failure_tolerance: conditions::placement::failure_tolerance(desired, observed),
         retention_policy: effective_retention_policy(desired, observed),

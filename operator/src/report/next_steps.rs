@@ -73,7 +73,10 @@ pub(super) fn with_deadline(mut status: EtcdClusterStatus, now: Timestamp) -> Et
     let ready = status.conditions.iter().find(|it| it.type_ == READY && it.status != "True");
     status.deadline = None;
     if let Some(ready) = ready.filter(|_| status.next_steps.is_empty()) {
-        let deadline = ready.last_transition_time.0.checked_add(READY_TIMEOUT).unwrap_or(now);
+        let replacement = status.membership_change.as_ref().and_then(|it| it.replace_at.as_ref());
+        let from = replacement
+            .map_or(ready.last_transition_time.0, |it| it.0.max(ready.last_transition_time.0));
+        let deadline = from.checked_add(READY_TIMEOUT).unwrap_or(now);
         if now < deadline {
             status.deadline = Some(Time(deadline));
         } else {

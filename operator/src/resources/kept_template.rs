@@ -24,6 +24,8 @@ pub enum TemplateRepair {
     Resources,
     Image,
     ImagePullSecrets,
+    /// A higher quota, in bytes. It is in the configuration files, so only the template's hash changes.
+    Quota(i64),
 }
 
 /// The variables that the operator derives from the resource limits.
@@ -42,6 +44,7 @@ impl TemplateRepair {
             Self::TopologySpread => "topologySpreadConstraints",
             Self::Priority => "priorityClassName",
             Self::ImagePullSecrets => "imagePullSecrets",
+            Self::Quota(_) => return None,
             Self::Resources => return Some(("resources", etcd_container(spec)?)),
             Self::Image => return Some(("image", etcd_container(spec)?)),
         };
@@ -56,6 +59,14 @@ fn etcd_container(spec: &mut Value) -> Option<&mut Value> {
 /// Returns the hash that a template had before any repair.
 pub(crate) fn hash_before_repairs(hash: &str) -> &str {
     hash.split(REPAIR_SEPARATOR).next().unwrap_or(hash)
+}
+
+fn quota_repair_suffix(quota: i64) -> String {
+    format!("{REPAIR_SEPARATOR}quota-{quota}")
+}
+
+pub(crate) fn has_quota_repair(hash: &str, quota: i64) -> bool {
+    hash.ends_with(&quota_repair_suffix(quota))
 }
 
 /// Returns the `rendered` StatefulSet with the pod template of `live`, changed only by `repairs` and `place`. Returns
@@ -108,8 +119,17 @@ fn repair_template(template: &mut Value, mut wanted: Value, repairs: &BTreeSet<T
     let hash = &mut template["metadata"]["annotations"][TEMPLATE_HASH_ANNOTATION];
     let old = hash.as_str().unwrap_or_default();
     let new = format!("{}{REPAIR_SEPARATOR}{digest}", hash_before_repairs(old));
-    if !copied.is_empty() && new != old {
+    let is_repaired = !copied.is_empty() && !old.starts_with(&new);
+    let mut new = if is_repaired { new } else { old.to_owned() };
+    if let Some(TemplateRepair::Quota(quota)) = repairs.last()
+        && !has_quota_repair(&new, *quota)
+    {
+        new += &quota_repair_suffix(*quota);
+    }
+    if new != old {
         *hash = json!(new);
+    }
+    if is_repaired {
         template["spec"] = spec;
     }
 }

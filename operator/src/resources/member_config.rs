@@ -280,6 +280,21 @@ pub(crate) fn highest_quota_bytes(files: &BTreeMap<String, String>) -> Option<i6
     quotas.map(|quota| quota.filter(|it| *it > 0).unwrap_or(default)).max()
 }
 
+/// Returns the configuration `files` with another quota.
+pub(crate) fn with_quota(
+    mut files: BTreeMap<String, String>,
+    quota: i64,
+) -> BTreeMap<String, String> {
+    for file in files.values_mut() {
+        let line = format!("quota-backend-bytes: {quota}\n");
+        *file = match setting_value(file, "quota-backend-bytes") {
+            Some(old) => file.replace(&format!("quota-backend-bytes: {old}\n"), &line),
+            None => format!("{file}{line}"),
+        };
+    }
+    files
+}
+
 fn setting_value<'a>(file: &'a str, key: &str) -> Option<&'a str> {
     file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
 }

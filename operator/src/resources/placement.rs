@@ -1,50 +1,81 @@
-//! Adds a temporary node affinity to the pod template, which steers the next new member. It is not part of the template
-//! hash, so it restarts no member.
+//! Adds temporary scheduling preferences to the pod template, which steer the next new member. They are not part of
+//! the template hash, so they restart no member.
 
 use serde_json::{Value, json};
 
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
-
-/// The StatefulSet annotation with the number of terms that the operator has appended to the preferred node affinity.
+/// The StatefulSet annotation with the numbers of terms that the operator has appended to the preferred node affinity
+/// and pod anti-affinity, as `NODE/POD`. Earlier releases wrote only the first.
 pub(crate) const PREFERRED_PLACE_ANNOTATION: &str = "etcd.etcd.io/preferred-place";
-
 const PREFERRED_TERMS: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
+/// The scheduler gives node affinity and pod anti-affinity the same weight, and the default anti-affinity points away
+/// from a node that runs a member, with two terms: one of each pod. Three terms against the avoided zones outweigh them.
+const TERMS_AGAINST_AVOIDED_ZONES: usize = 3;
 
 /// Where the scheduler should put a new member, if it can.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub struct PreferredPlace {
-    pub zone: Option<String>,
-    pub node: Option<String>,
+    /// If not empty, the member should be in one of these zones.
+    pub zones: Vec<String>,
+    pub avoided_zones: Vec<String>,
+    pub avoided_nodes: Vec<String>,
+    /// The names of the member pods in the avoided zones.
+    pub avoided_pods: Vec<String>,
+}
+
+impl PreferredPlace {
+    fn node_affinity_terms(&self) -> Vec<Value> {
+        let zones = [("In", &self.zones), ("NotIn", &self.avoided_zones)].into_iter();
+        let zones = zones.filter(|(_, zones)| !zones.is_empty());
+        let zones = zones.map(|(is, it)| json!({"key": ZONE_LABEL, "operator": is, "values": it}));
+        // A requirement on a field takes only one value.
+        let avoid = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
+        let lists: [(_, Vec<_>); 2] = [
+            ("matchExpressions", zones.collect()),
+            ("matchFields", self.avoided_nodes.iter().map(avoid).collect()),
+        ];
+        let preference: Value = lists.into_iter().filter(|(_, it)| !it.is_empty()).collect();
+        let is_needed = preference != json!({});
+        Vec::from_iter(is_needed.then(|| json!({"weight": 100, "preference": preference})))
+    }
+
+    fn anti_affinity_terms(&self) -> Vec<Value> {
+        let pods = json!({"key": POD_NAME_LABEL, "operator": "In", "values": self.avoided_pods});
+        let term =
+            json!({"topologyKey": ZONE_LABEL, "labelSelector": {"matchExpressions": [pods]}});
+        let count = if self.avoided_pods.is_empty() { 0 } else { TERMS_AGAINST_AVOIDED_ZONES };
+        vec![json!({"weight": 100, "podAffinityTerm": term}); count]
+    }
 }
 
 /// Makes the StatefulSet `set` prefer `place`, instead of the place that it preferred before.
 pub(crate) fn set_preferred_place(set: &mut Value, place: &PreferredPlace) {
-    let term = |field: &str, key: &str, value: &String| {
-        let requirement = json!({"key": key, "operator": "In", "values": [value]});
-        json!({"weight": 100, "preference": {field: [requirement]}})
-    };
-    let zone = place.zone.iter().map(|it| term("matchExpressions", ZONE_LABEL, it));
-    let node = place.node.iter().map(|it| term("matchFields", "metadata.name", it));
-    let new: Vec<Value> = zone.chain(node).collect();
     let annotations = set["metadata"]["annotations"].as_object_mut();
-    let old = annotations.and_then(|it| it.remove(PREFERRED_PLACE_ANNOTATION));
-    let old: usize = old.and_then(|it| it.as_str()?.parse().ok()).unwrap_or(0);
-    if old == 0 && new.is_empty() {
-        return;
+    let old = annotations.and_then(|it| it.remove(PREFERRED_PLACE_ANNOTATION)).unwrap_or_default();
+    let mut old = old.as_str().unwrap_or_default().split('/').map(|it| it.parse().unwrap_or(0));
+    let (of_nodes, of_pods) = (place.node_affinity_terms(), place.anti_affinity_terms());
+    if !of_nodes.is_empty() {
+        let counts = format!("{}/{}", of_nodes.len(), of_pods.len());
+        set["metadata"]["annotations"][PREFERRED_PLACE_ANNOTATION] = json!(counts);
     }
-    if !new.is_empty() {
-        set["metadata"]["annotations"][PREFERRED_PLACE_ANNOTATION] = json!(new.len().to_string());
+    for (kind, new) in [("nodeAffinity", of_nodes), ("podAntiAffinity", of_pods)] {
+        let old = old.next().unwrap_or(0);
+        if old > 0 || !new.is_empty() {
+            replace_last_terms(&mut set["spec"]["template"]["spec"]["affinity"], kind, old, new);
+        }
     }
-    let affinity = &mut set["spec"]["template"]["spec"]["affinity"];
-    let mut terms =
-        affinity["nodeAffinity"][PREFERRED_TERMS].as_array().cloned().unwrap_or_default();
+}
+
+fn replace_last_terms(affinity: &mut Value, kind: &str, old: usize, new: Vec<Value>) {
+    let mut terms = affinity[kind][PREFERRED_TERMS].as_array().cloned().unwrap_or_default();
     terms.truncate(terms.len().saturating_sub(old));
     terms.extend(new);
-    affinity["nodeAffinity"][PREFERRED_TERMS] = json!(terms);
+    affinity[kind][PREFERRED_TERMS] = json!(terms);
     if terms.is_empty() {
-        remove_key(&mut affinity["nodeAffinity"], PREFERRED_TERMS);
+        remove_key(&mut affinity[kind], PREFERRED_TERMS);
     }
+    // An empty `podAntiAffinity` stays, because it turns the default off.
     if affinity["nodeAffinity"] == json!({}) {
         remove_key(affinity, "nodeAffinity");
     }
@@ -62,15 +93,22 @@ mod tests {
 
     #[test]
     fn a_preference_is_replaced_and_removed_without_touching_the_users_terms() {
-        let own = json!({"nodeAffinity": {PREFERRED_TERMS: [{"weight": 1}]}});
+        let terms = json!({PREFERRED_TERMS: [{"weight": 1}]});
+        let own = json!({"nodeAffinity": terms, "podAntiAffinity": terms});
         for affinity in [own, json!({"podAntiAffinity": {}})] {
             let template = json!({"spec": {"affinity": affinity}});
             let original = json!({"metadata": {"annotations": {}}, "spec": {"template": template}});
             let mut set = original.clone();
-            let (zone, node) = (Some("zone-a".to_owned()), Some("node-4".to_owned()));
-            set_preferred_place(&mut set, &PreferredPlace { zone, node: node.clone() });
-            set_preferred_place(&mut set, &PreferredPlace { zone: None, node });
-            assert!(set.to_string().contains("node-4") && !set.to_string().contains("zone-a"));
+            let node =
+                PreferredPlace { avoided_nodes: vec!["node-4".into()], ..Default::default() };
+            let (avoided_zones, avoided_pods) = (vec!["zone-a".into()], vec!["demo-0".into()]);
+            set_preferred_place(
+                &mut set,
+                &PreferredPlace { avoided_zones, avoided_pods, ..node.clone() },
+            );
+            assert!(set.to_string().contains("demo-0"));
+            set_preferred_place(&mut set, &node);
+            assert!(set.to_string().contains("node-4") && !set.to_string().contains("zone"));
             set_preferred_place(&mut set, &PreferredPlace::default());
             assert_eq!(set, original);
         }

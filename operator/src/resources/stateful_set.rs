@@ -133,6 +133,14 @@ pub(crate) fn patch_to_adopt_claim(
     }})
 }
 
+pub(crate) fn patch_to_hold_back_member(
+    uid: &str,
+    resource_version: &str,
+    member: Option<&str>,
+) -> Value {
+    annotation_patch(uid, resource_version, json!({HELD_BACK_MEMBER_ANNOTATION: member}))
+}
+
 /// The PVC annotation that records the highest value that `spec.storage.size` has had. If a PVC is larger than the
 /// spec, this value tells the operator why: a value above the spec means that the user lowered the spec. Otherwise, the
 /// PVC was enlarged by hand or by an autoresizer.

@@ -197,6 +197,7 @@ fn validate_for_running_versions(
         defaults: EtcdDefaultsProfile::Etcd,
         defragmentation: spec.defragmentation.unwrap_or_default(),
         maintenance: spec.maintenance.clone(),
+        replace_member_after: spec.replacement_delay().unwrap_or_default(),
         approved_at: cluster.annotations().get(MAINTENANCE_ANNOTATION).cloned(),
         paused: cluster.is_paused(),
         fenced: cluster.fenced_member_names(),

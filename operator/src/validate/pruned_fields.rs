@@ -10,12 +10,13 @@ use crate::api::{EtcdCluster, SpecError};
 ///
 /// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields. Fields
 /// that every CRD has are not listed, so that the user can still remove them while an older CRD is installed.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 27] = [
+const FIELDS_RESTORED_IF_PRUNED: [&str; 28] = [
     "tls",
     "networkPolicy",
     "backup",
     "defragmentation",
     "maintenance",
+    "replaceMemberAfter",
     "clientService",
     "commonMetadata",
     "backup.encryption",

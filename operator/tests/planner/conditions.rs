@@ -118,7 +118,7 @@ fn a_spare_learner_is_normal_progress_until_its_pvc_stays_unbound() {
 fn ready_names_what_blocks_progress() {
     let mut new = read("want 3 on 3.5.21");
     let (kind, name, owner) = ("Service".into(), "demo-client".into(), "nothing".into());
-    new.1.unowned_objects.push(UnownedObject { kind, name, owner });
+    new.1.unowned_objects.push(UnownedObject { kind, name, owner, is_from_earlier_cluster: false });
     assert_condition(&new, READY, "False ObjectNotOwned");
 
     let mut rollout = running(&format!("{THREE} outdated"));

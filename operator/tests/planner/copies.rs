@@ -381,6 +381,7 @@ fn volumes_are_retained_before_force_new_cluster() {
 fn nothing_is_created_while_an_unowned_object_conflicts() {
     let (desired, mut observed) = read("want 1 on 3.5.21");
     observed.unowned_objects = vec![UnownedObject {
+        is_from_earlier_cluster: false,
         kind: "ConfigMap".into(),
         name: "demo-config".into(),
         owner: "another owner".into(),

@@ -69,7 +69,10 @@ fn a_member_without_a_usable_claim_gets_a_replacement_once_the_api_server_confir
         force_delete(&mut observed, is_recreated);
         let action = audited_action(&desired, &observed).expect("an action");
         assert_eq!(action, Action::AddLearner { ordinal: 3 });
-        assert_eq!(action.preconditions(&observed), [Precondition::LacksClaim(1)]);
+        assert_eq!(
+            action.preconditions(&observed),
+            [Precondition::HaveSameData, Precondition::LacksClaim(1)]
+        );
         assert_eq!(planned_status(&desired, &observed).members[1].volume, None);
     }
 }

@@ -1,18 +1,18 @@
 //! The operator's own changes keep the members spread, need room, and spare the intact copies of the data.
 
 use jiff::SignedDuration;
-use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
-    api::{EtcdClusterStatus, FailureTolerance, Maintenance},
+    api::{EtcdClusterStatus, FailureTolerance, Maintenance, MembershipChange},
     execute::ActionOutcome,
-    observe::{DroppedMemberDataRetention, Observed},
-    plan::{Action, Precondition, RemovalReason, audit::audit, plan},
+    observe::{DroppedMemberDataRetention, Observed, PodView},
+    plan::{Precondition, plan},
     report::compute_status,
     validate::Desired,
 };
 
 use super::{
-    sketch::{NOW, read},
+    sketch::{NEW, NOW, read},
     volume_replacement::{THREE, assert_step, moving},
 };
 
@@ -52,119 +52,143 @@ fn the_status_names_the_node_or_zone_that_holds_a_majority() {
     assert!(describe(&crowded).starts_with("False MajorityOnOneNode"));
 }
 
-#[test]
-fn the_last_new_member_is_steered_to_the_zone_of_the_spare() {
-    let without_first =
-        "want 3 on 3.5.21 bootstrapped\n demo-1 voter\n demo-2 leader\n demo-3 voter";
-    let zone = |zones| {
-        let (desired, observed) = in_zones(moving(without_first, &[1, 2, 3]), zones);
-        plan(&desired, &observed, NOW).preferred_place.zone
-    };
-    assert_eq!(zone("-bca").as_deref(), Some("a"));
-    assert_eq!(zone("-bcb"), None, "the scheduler finds the empty zone by itself");
-}
-
-#[test]
-fn a_pod_that_is_recreated_without_its_pvc_is_steered_to_the_zone_of_the_spare() {
-    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 leader\n demo-3 learner started";
-    let (desired, mut observed) = in_zones(read(sketch), "abcb");
-    assert_eq!(plan(&desired, &observed, NOW).preferred_place.zone, None);
-    observed.claims.get_mut(&1).expect("a PVC").terminating = true;
-    assert_eq!(plan(&desired, &observed, NOW).preferred_place.zone.as_deref(), Some("b"));
-}
-
-#[test]
-fn a_replacement_in_an_occupied_zone_is_not_promoted() {
-    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter\n demo-2 leader\n demo-3 voter";
-    for (before, now, step) in [
-        ("abc", "abca", "promote member 0"),
-        ("abc", "bbca", "waits: MemberMisplaced"),
-        ("aab", "bbca", "promote member 0"),
-    ] {
-        let mut cluster = in_zones(moving(sketch, &[0, 1, 2, 3]), now);
-        cluster.1.status.failure_tolerance = tolerance_in(before);
-        assert_step(&cluster, step);
-        assert_eq!(status(&cluster).failure_tolerance, tolerance_in(before));
-    }
-}
-
-#[test]
-fn a_member_that_the_cluster_needs_is_promoted_wherever_it_is() {
-    let sketch =
-        "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter\n demo-2 leader";
-    let mut cluster = in_zones(read(sketch), "bbc");
-    cluster.1.status.failure_tolerance = tolerance_in("abc");
-    assert_step(&cluster, "promote member 0");
-}
-
-fn scaling_down(sketch: &str, zones: &str, before: &str) -> Cluster {
-    let mut cluster = in_zones(read(sketch), zones);
-    cluster.1.status.failure_tolerance = tolerance_in(before);
+/// Returns the cluster during a change that began with three voters in the zones `before`.
+fn changing(mut cluster: Cluster, before: &str) -> Cluster {
+    let tolerance = tolerance_in(before).expect("a tolerance");
+    cluster.1.status.membership_change =
+        Some(MembershipChange { voters: 3, tolerance, ..Default::default() });
     cluster
 }
 
-#[test]
-fn a_scale_down_keeps_a_voter_in_each_zone() {
-    let five = format!("{THREE}\n demo-3 voter\n demo-4 voter");
-    assert_step(&scaling_down(&five, "abcab", "abc"), "remove member 4");
-    assert_step(&scaling_down(&five, "aabbc", "abc"), "remove member 1");
-    let four = five.replace("\n demo-1 voter", "");
-    assert_step(&scaling_down(&four, "a-bbc", "abc"), "remove member 3");
+/// Writes the status, as the end of a reconcile does.
+fn recorded(mut cluster: Cluster) -> Cluster {
+    cluster.1.status.membership_change = status(&cluster).membership_change;
+    cluster
+}
+
+fn avoided_zones((desired, observed): &Cluster) -> String {
+    plan(desired, observed, NOW).preferred_place.avoided_zones.concat()
 }
 
 #[test]
-fn a_scale_down_replaces_no_member_twice_and_none_to_improve_the_placement() {
-    let five = format!("{THREE}\n demo-3 voter\n demo-4 voter");
-    assert_step(&scaling_down(&five, "aaabc", "aaa"), "remove member 4");
-
-    let mut refilled = scaling_down(&five.replace("\n demo-3 voter", ""), "aab-c", "abc");
-    assert_step(&refilled, "remove member 1");
-    refilled.1.status.conditions = status(&refilled).conditions;
-    refilled.1.claims.get_mut(&1).expect("a PVC").created = Some(NOW);
-    assert_step(&refilled, "remove member 4");
+fn a_new_member_is_steered_away_from_the_zones_that_it_would_give_a_majority() {
+    let without_first =
+        "want 3 on 3.5.21 bootstrapped\n demo-1 voter\n demo-2 leader\n demo-3 voter";
+    for (zones, avoided) in [("-bca", "bc"), ("-bcb", "bc")] {
+        assert_eq!(avoided_zones(&changing(in_zones(read(without_first), zones), "abc")), avoided);
+    }
+    let growing = format!("{THREE}\n demo-3 voter").replace("want 3", "want 5");
+    assert_eq!(avoided_zones(&changing(in_zones(read(&growing), "abca"), "abc")), "a");
 }
 
 #[test]
-fn a_misplaced_replacement_is_reported_and_delays_no_restart() {
-    let sketch = "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter outdated\n demo-2 leader\n demo-3 voter";
-    let mut cluster = in_zones(read(sketch), "bbcb");
+fn a_pod_that_is_recreated_without_its_pvc_is_steered_too() {
+    let mut cluster =
+        changing(in_zones(read(&format!("{THREE}\n demo-3 learner started")), "abcb"), "abc");
+    assert_eq!(avoided_zones(&cluster), "");
+    cluster.1.claims.get_mut(&1).expect("a PVC").terminating = true;
+    assert_eq!(avoided_zones(&cluster), "ac");
+}
+
+#[test]
+fn a_misplaced_learner_is_scheduled_again_once() {
+    let sketch =
+        "want 3 on 3.5.21 bootstrapped\n demo-0 learner started\n demo-1 voter\n demo-2 leader";
+    let attempt = |before, now| recorded(changing(in_zones(read(sketch), now), before));
+    assert_step(&attempt("abc", "abc"), "promote member 0");
+    assert_step(&attempt("aab", "bbc"), "promote member 0");
+
+    let mut misplaced = attempt("abc", "bbc");
+    assert_step(&misplaced, "remove member 0 to add it again in another node or zone");
+    misplaced.1.claims.get_mut(&0).expect("a PVC").uid = "second".to_owned();
+    misplaced.1.status.members[0].volume = Some("second".to_owned());
+    assert_step(&recorded(misplaced), "promote member 0");
+}
+
+#[test]
+fn a_scale_down_moves_a_member_only_to_keep_the_tolerance_and_gives_up_after_two_failures() {
+    let four = format!("{THREE}\n demo-3 voter");
+    let shrinking = |sketch: &str, zones, before| changing(in_zones(read(sketch), zones), before);
+    assert_step(&shrinking(&format!("{four}\n demo-4 voter"), "aabbc", "abc"), "remove member 4");
+    assert_step(&shrinking(&four, "abca", "abc"), "remove member 3");
+    assert_step(&shrinking(&four, "aaab", "aaa"), "remove member 3");
+
+    let mut crowded = shrinking(&four, "aabb", "abc");
+    assert_step(&crowded, "remove member 1 to add it again");
+    let change = crowded.1.status.membership_change.as_mut().expect("a change");
+    change.misplaced_volumes = vec!["first".to_owned(), "second".to_owned()];
+    assert_step(&crowded, "remove member 3");
+}
+
+#[test]
+fn the_tolerance_is_that_of_the_current_voters() {
+    let mut cluster = in_zones(read(&THREE.replace("demo-0 voter\n", "")), "-bc");
     cluster.1.status.failure_tolerance = tolerance_in("abc");
-    let spread = status(&cluster).conditions.into_iter().find(|it| it.type_ == "MembersSpread");
-    assert_eq!(spread.expect("the condition").reason, "MajorityInOneZone");
-    let restart = plan(&cluster.0, &cluster.1, NOW + jiff::SignedDuration::from_mins(1));
-    assert!(matches!(restart.action, Some(Action::RestartPod { ordinal: 1, .. })), "{restart:?}");
-    assert_eq!(audit(&cluster.0, &cluster.1, &restart), []);
-
-    cluster.1.pods.get_mut(&0).expect("a pod").created = Some(NOW);
-    assert_eq!(plan(&cluster.0, &cluster.1, NOW).action, None, "the learner is new");
+    cluster = changing(cluster, "abc");
+    let status = status(&cluster);
+    assert_eq!(status.failure_tolerance.map(|it| (it.nodes, it.zones)), Some((0, Some(0))));
+    let degraded = status.conditions.iter().find(|it| it.type_ == "Degraded").expect("a condition");
+    assert_eq!((&*degraded.status, &*degraded.reason), ("True", "TooFewVoters"));
 }
 
 #[test]
-fn no_spare_is_added_without_room() {
-    let mut cluster = moving(THREE, &[]);
-    cluster.1.spare_obstacle = Some("all nodes are taken".to_owned());
-    assert_step(&cluster, "nothing to do; waits: NoRoomForSpare");
+fn a_learner_without_a_node_leaves_etcd_and_its_pod_waits() {
+    let sketch = format!("{THREE}\n demo-3 learner down pending away").replace("want 3", "want 5");
+    assert_step(&recorded(read(&sketch)), "waits: LearnerStarting");
+    let late = recorded(read(&format!("{sketch} old")));
+    assert_step(&late, "remove learner 3 until it has a node");
+
+    let mut waiting = read(&THREE.replace("want 3", "want 5"));
+    waiting.1.status.membership_change = late.1.status.membership_change;
+    waiting.1.pods.insert(3, late.1.pods[&3].clone());
+    assert_step(&waiting, "4 pods, 3 configs, nothing to do; waits: NoRoomForMember");
+    assert_eq!(plan(&waiting.0, &waiting.1, NOW).protected_voters, 3);
+
+    let mut restarting = waiting.clone();
+    restarting.1.pods.get_mut(&1).expect("a pod").restart_asked = true;
+    assert_step(&restarting, "3 pods, 3 configs, restart the pod of member 1");
+
+    waiting.1.pods.get_mut(&3).expect("a pod").node = Some("new".to_owned());
+    waiting.1.claims.insert(3, late.1.claims[&3].clone());
+    assert_step(&waiting, "add member 3 as learner");
 }
 
 #[test]
-fn a_spare_is_withdrawn_if_it_stays_unschedulable_or_displaces_a_voter() {
-    let withdraws = |(desired, observed): &Cluster| {
-        let action = plan(desired, observed, NOW).action;
-        matches!(
-            action,
-            Some(Action::RemoveMember { ordinal: 3, why: RemovalReason::LearnerTimedOut, .. })
-        )
+fn a_learner_gives_way_to_a_voter_without_a_node() {
+    let displaced = THREE.replace("demo-1 voter", "demo-1 voter down pending away");
+    let mut cluster =
+        in_zones(moving(&format!("{displaced}\n demo-3 learner started"), &[3]), "abcb");
+    cluster.1.pods.get_mut(&1).expect("a pod").node = None;
+    assert_step(&recorded(cluster), "remove learner 3 until it has a node");
+}
+
+#[test]
+fn a_voter_that_stays_down_is_replaced_once_a_successor_has_room() {
+    let down_for = |seconds: u32| {
+        let mut cluster = read(THREE);
+        let earlier = NOW - SignedDuration::from_hours(1);
+        let plan = plan(&cluster.0, &cluster.1, earlier);
+        let conditions =
+            compute_status(&cluster.0, &cluster.1, &plan, &ActionOutcome::Nothing, earlier)
+                .conditions;
+        cluster =
+            read(&THREE.replace("demo-1 voter", &format!("demo-1 voter down silent {seconds}s")));
+        cluster.1.status.conditions = conditions;
+        cluster
     };
-    let mut pending = moving(&format!("{THREE}\n demo-3 learner down pending no-node"), &[3]);
-    pending.1.status = status(&pending);
-    assert!(!withdraws(&pending));
-    pending.1.status.members[3].learner_since = Some(Time(NOW - SignedDuration::from_mins(6)));
-    assert!(withdraws(&pending));
+    assert_step(&down_for(1799), "3 pods, 3 configs, nothing to do");
+    let mut cluster = down_for(1800);
+    assert_step(&cluster, "4 pods, 3 configs, nothing to do");
 
-    let displaced = THREE.replace("demo-1 voter", "demo-1 voter down pending no-node");
-    let mut cluster = moving(&format!("{displaced}\n demo-3 learner started"), &[3]);
-    cluster.1.pods.get_mut(&1).expect("a pod").created = Some(NOW);
-    assert!(withdraws(&cluster));
+    let candidate = PodView { running: true, template: Some(NEW.into()), ..PodView::default() };
+    cluster.1.pods.insert(3, candidate);
+    assert_step(&cluster, "keep volume");
+    cluster.1.claims.get_mut(&1).expect("a PVC").kept = Some(DroppedMemberDataRetention::Volume);
+    assert_step(&cluster, "remove member 1, which has been down");
+
+    cluster.0.replace_member_after = None;
+    assert_step(&cluster, "3 pods, 3 configs, nothing to do");
+    assert!(status(&cluster).next_steps[0].goal.starts_with("replace demo-1"));
 }
 
 #[test]

@@ -29,12 +29,12 @@ fn removing_a_healthy_member_rechecks_size_volumes_and_health() {
 }
 
 #[test]
-fn adding_a_member_has_no_preconditions() {
+fn adding_a_member_compares_the_data_of_the_voters() {
     let questions = next_action_preconditions(
         "want 3 on 3.5.21
          demo-0 leader",
     );
-    assert_eq!(questions, [] as [&str; 0]);
+    assert_eq!(questions, ["the voters have the same data"]);
 }
 
 #[test]

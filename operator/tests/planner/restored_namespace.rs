@@ -98,10 +98,11 @@ fn a_restored_etcd_cluster_does_not_start_before_its_pvcs_arrive() {
 
 #[test]
 fn a_held_back_member_never_starts_and_is_removed_only_with_quorum() {
-    let plan_for = |others: &str| {
+    let plan_for = |others: &str, kept| {
         let (desired, mut observed) =
             read(&format!("want 3 on 3.5.21 bootstrapped\n {others}\n demo-2 voter down"));
-        observed.claims.get_mut(&2).expect("a PVC").held_back_member = Some(0x12);
+        let claim = observed.claims.get_mut(&2).expect("a PVC");
+        (claim.held_back_member, claim.kept) = (Some(0x12), kept);
         let plan = plan(&desired, &observed, NOW);
         assert_eq!(audit(&desired, &observed, &plan), []);
         let files: Vec<_> = plan.config.expect("files").into_keys().collect();
@@ -110,6 +111,11 @@ fn a_held_back_member_never_starts_and_is_removed_only_with_quorum() {
     };
     let why = RemovalReason::DataLost(DataLossEvidence::HeldBack);
     let removal = Action::RemoveMember { ordinal: 2, id: 0x12, why };
-    assert_eq!(plan_for("demo-0 leader\n demo-1 voter"), Some(removal));
-    assert_eq!(plan_for("membership unknown\n demo-0 voter\n demo-1 voter down"), None);
+    let (quorum, kept) = (
+        "demo-0 leader\n demo-1 voter",
+        Some(operator::observe::DroppedMemberDataRetention::Volume),
+    );
+    assert!(matches!(plan_for(quorum, None), Some(Action::KeepVolume { ordinal: 2, .. })));
+    assert_eq!(plan_for(quorum, kept), Some(removal));
+    assert_eq!(plan_for("membership unknown\n demo-0 voter\n demo-1 voter down", None), None);
 }

@@ -396,6 +396,7 @@ pub fn desired() -> Desired {
         options: Default::default(),
         defaults: Default::default(),
         maintenance: None,
+        replace_member_after: Some(operator::api::DEFAULT_REPLACE_MEMBER_AFTER),
         approved_at: None,
         paused: false,
         fenced: Vec::new(),

@@ -1,7 +1,7 @@
 //! Tracks the PersistentVolumes that may outlive a cluster whose volumes are otherwise deleted with it.
 //!
 //! If a member's PVC is deleted or its data is destroyed, a removed member's volume can be the last durable copy. The
-//! operator then retains that volume until the user deletes it.
+//! operator then retains that volume until the user deletes it. So it does with a restored volume that it has not read.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(crate) struct RetainedVolumes {
 }
 
 impl RetainedVolumes {
-    pub(crate) fn record_pvc_deletion_by_user(&mut self) {
+    pub(crate) fn record_risk_caused_by_user(&mut self) {
         self.was_data_at_risk = true;
     }
 
@@ -45,7 +45,7 @@ mod tests {
         retained.record_observation(&Observation { resource: Some(cluster), ..Default::default() });
         assert!(!retained.may_remain("PersistentVolume/a"));
 
-        retained.record_pvc_deletion_by_user();
+        retained.record_risk_caused_by_user();
         retained.record_observation(&Observation::default());
         assert!(retained.may_remain("PersistentVolume/a"));
         assert!(!retained.may_remain("PersistentVolume/b"));

@@ -97,6 +97,19 @@ pub(crate) fn required_label<'a>(volume: &'a Value, key: &str) -> Option<&'a str
     rule.filter(|it| it["key"] == key)?["values"][0].as_str()
 }
 
+/// Whether a member's volume is tied to a zone or a node, and no usable node is there.
+pub(crate) fn has_member_without_node_for_volume(objects: &KubernetesObjects) -> bool {
+    let members = objects.pods.iter().filter(|pod| is_member_pod(pod, objects.cluster.name()));
+    let mounts = members.flat_map(|it| it.items("/spec/volumes"));
+    let claims: Vec<&Value> = mounts.map(|it| &it["persistentVolumeClaim"]["claimName"]).collect();
+    let bound = objects.volumes.iter().filter(|it| it["status"]["phase"] == "Bound");
+    let used = bound.filter(|it| claims.contains(&&it["spec"]["claimRef"]["name"]));
+    let mut ties = used.flat_map(|it| DOMAINS.map(|(_, key)| (key, required_label(it, key))));
+    ties.any(|(key, value)| {
+        value.is_some() && !objects.nodes.iter().any(|it| is_usable(it) && it.label(key) == value)
+    })
+}
+
 fn is_on_node(volume: &Value, node: &Value) -> bool {
     required_label(volume, DOMAINS[0].1) == Some(node.name())
 }

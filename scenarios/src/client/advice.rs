@@ -18,12 +18,19 @@ use crate::inputs::YamlFlowMapping;
 const COPY_CREDENTIALS_SECRET: &str = "saved-copy-credentials";
 
 impl User {
-    /// Deletes a pod or PVC, like `kubectl delete RESOURCE NAME`.
+    /// Deletes an object, like `kubectl delete RESOURCE NAME`.
     pub(crate) async fn delete_object(&self, resource: &str, name: &str) -> WorldResult {
         let doing = format!("delete {resource} {name}");
         let kind = match resource {
             "pod" => PODS,
             "pvc" => PVCS,
+            "service" => ("", "v1", "Service", "services"),
+            "configmap" => ("", "v1", "ConfigMap", "configmaps"),
+            "secret" => ("", "v1", "Secret", "secrets"),
+            "statefulset" => ("apps", "v1", "StatefulSet", "statefulsets"),
+            "poddisruptionbudget" => {
+                ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets")
+            }
             _ => return Err(self.unsupported_in_world_error(&doing)),
         };
         let deleted = self.api_for(kind).delete(name, &DeleteParams::default()).await;

@@ -11,6 +11,7 @@ fields:
     required: true
   image: {valid: ["quay.io/coreos/etcd", "registry.example.org:5000/mirror/etcd"]}
   defragmentation: {valid: [Automatic, Disabled], invalid: [Weekly], latent: true}
+  replaceMemberAfter: {valid: [2m, 10m, Never], invalid: [soon], latent: true}
   resources.limits: {valid: [{memory: 512Mi}, {memory: 1Gi, cpu: "2"}], invalid: [{memory: plenty}], odds: 0.2}
   resources.requests: {valid: [{memory: 128Mi}, {cpu: 100m, memory: 256Mi}, {memory: 9Gi}]}
 

@@ -51,7 +51,7 @@ use crate::{
         actions::{
             EffectOnClusterData::{Deleted, MembersChange, RestoredInPlace},
             external::CREATE_UNMANAGED_OBJECT,
-            manual_changes::DELETE_PVCS,
+            manual_changes::{DELETE_PVCS, RESTORE_NAMESPACE},
         },
         slot::SlotValue,
     },
@@ -256,8 +256,8 @@ impl<'a> ScenarioRun<'a> {
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
         self.events.add(TimelineEntrySource::User, format!("user: {action}"));
         self.events.mark(DiagramMarkerKind::User, action.to_string(), None);
-        if action.matches_definition(&DELETE_PVCS) {
-            self.checks.retained_volumes.record_pvc_deletion_by_user();
+        if [&DELETE_PVCS, &RESTORE_NAMESPACE].iter().any(|it| action.matches_definition(it)) {
+            self.checks.retained_volumes.record_risk_caused_by_user();
         }
         if self.is_unscripted {
             return self.perform_user_action_if_allowed(action).await;

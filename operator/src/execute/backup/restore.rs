@@ -24,8 +24,8 @@ use crate::{
         FIELD_MANAGER,
         backup::agent_pod::{restore_pod, restore_pod_name, with_pull_policy},
         stateful_set::{
-            patch_to_adopt_claim, patch_to_mark_restore_completed, patch_to_mark_restore_discarded,
-            patch_to_mark_restore_started,
+            patch_to_adopt_claim, patch_to_hold_back_member, patch_to_mark_restore_completed,
+            patch_to_mark_restore_discarded, patch_to_mark_restore_started,
         },
     },
 };
@@ -49,6 +49,11 @@ impl Executor<'_> {
                 let now = self.backend.clock.now();
                 let (version, held) = (version.unwrap_or_default(), held_back_member.as_deref());
                 let change = patch_to_adopt_claim(claim, version, by, held, now);
+                self.patch_member_pvc(*ordinal, change).await
+            }
+            RestoreStep::HoldBack { ordinal, claim, member } => {
+                let version = observed.claims.get(ordinal).map_or("", |it| &it.revision);
+                let change = patch_to_hold_back_member(claim, version, member.as_deref());
                 self.patch_member_pvc(*ordinal, change).await
             }
             RestoreStep::DeleteLeftPod { ordinal, pod } => {

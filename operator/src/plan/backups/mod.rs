@@ -8,9 +8,8 @@ mod archiver;
 use jiff::Timestamp;
 
 use super::{
-    BackupReason, Plan, Task, Waiting,
+    BackupReason, Plan, Task, Waiting, is_outside_maintenance_window,
     membership::{external_members::is_any_external_member_on_other_minor, removal_backup},
-    must_defer_maintenance,
     restore::lost_data,
 };
 use crate::{
@@ -41,7 +40,7 @@ pub(super) fn plan_backup_tasks(
         || super::restore::request::current_restore_request_status(observed).is_some();
     let is_pinned = is_restoring || has_source && (!is_blocked || is_recorded());
     let is_deferred = || {
-        must_defer_maintenance(desired, observed, now)
+        is_outside_maintenance_window(desired, now)
             || is_any_external_member_on_other_minor(desired, observed)
     };
     let all = [

@@ -5,7 +5,7 @@
 //!
 //! Recreated PVCs may hold snapshots from different times. If all members started, older copies could elect a leader, and
 //! a newer copy would diverge unnoticed. So exactly a quorum starts: an election then needs every vote, and the newest
-//! log wins. The other members are held back, and replaced like members that have lost their data.
+//! log wins. The other members are held back ([`super::held_back`]), and are replaced once there is a quorum.
 
 use serde_json::json;
 
@@ -29,7 +29,12 @@ pub(in crate::plan) fn plan_volume_adoption(
     let (ordinal, next) = observed.unadopted_claims.first_key_value()?;
     let name = desired.identity.name.clone();
     let wait = |why| Plan::wait(Waiting::VolumesNotTaken { name, why });
-    if let Some((why, options)) = why_volumes_cannot_be_adopted(desired, observed) {
+    // A restored pod would keep its deleted PVC from ever going away.
+    let holds_deleted_pvc = |it| observed.unadopted_claims.get(it).is_some_and(|it| it.terminating);
+    let obstacle = why_volumes_cannot_be_adopted(desired, observed);
+    if let Some((why, options)) =
+        obstacle.filter(|_| !observed.unadopted_pods.keys().any(holds_deleted_pvc))
+    {
         return Some(Plan { options, ..wait(why) });
     }
     // Pods go first, because they would start as soon as the ConfigMap exists.

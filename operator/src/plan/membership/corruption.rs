@@ -74,14 +74,14 @@ fn describe_difference(cluster: &ClusterWithKnownMembers<'_>) -> Waiting {
 }
 
 fn could_change_voter_majority(cluster: &ClusterWithKnownMembers<'_>, action: &Action) -> bool {
-    use RemovalReason::{DataLost, ScaleDown, VolumeOutdated};
+    use RemovalReason::{DataLost, Misplaced, ScaleDown, VolumeOutdated};
     let voters = || cluster.voters().map(|(_, voter)| voter).chain(cluster.external_voters());
     let is_voter = |id| voters().any(|it| it.id == id);
     // Replacing a corrupt member waits for voters that are down, so those must stay removable.
     let responds = |id| cluster.observed.status_response_by_member_id(id).is_some();
     match *action {
         Action::AddLearner { .. } | Action::Promote { .. } => true,
-        Action::RemoveMember { id, why: ScaleDown | VolumeOutdated, .. } => {
+        Action::RemoveMember { id, why: ScaleDown | VolumeOutdated | Misplaced, .. } => {
             is_voter(id) && (responds(id) || corrupt_ordinals(cluster).is_empty())
         }
         Action::RemoveMember { id, why: DataLost(DataLossEvidence::VolumeGoing), .. }

@@ -48,7 +48,7 @@ impl fmt::Display for DataLossEvidence {
             Self::Corrupt => "its data differs from that of the other members",
             Self::NewerFormat => "its data is from a newer etcd version than the cluster runs",
             Self::HeldBack => {
-                "its restored volume is intact but unused, because it may be from another time than the others"
+                "its restored volume was not read, because it may be from another time than the others"
             }
         })
     }

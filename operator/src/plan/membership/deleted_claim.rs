@@ -30,7 +30,7 @@ pub(crate) fn name_of_member_with_deleted_pvc(
     members_with_deleted_pvc(desired, observed).next().map(|it| it.name.clone())
 }
 
-pub(super) fn members_with_deleted_pvc<'a>(
+pub(in crate::plan) fn members_with_deleted_pvc<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> impl Iterator<Item = &'a MemberStatus> {
@@ -48,7 +48,7 @@ pub(super) fn members_with_deleted_pvc<'a>(
 /// Whether the PVC with the member's data was deleted. There are two signs:
 /// - That PVC is terminating.
 /// - The member still serves, but its PVC is missing or was recreated.
-pub(super) fn is_claim_deleted(
+pub(in crate::plan) fn is_claim_deleted(
     observed: &Observed,
     ordinal: u32,
     member: Option<&MemberStatus>,

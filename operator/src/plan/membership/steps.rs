@@ -1,34 +1,11 @@
-//! Steps that several rules share: adding a learner, checking a removal and transferring leadership.
+//! Steps that several rules share: checking a removal and transferring leadership.
 //!
 //! Invariants: a leader transfers leadership before it is removed.
 
 use super::external_removal;
 use crate::plan::{
-    Action, ClusterWithKnownMembers, TooFewHealthyVotersError, Waiting,
-    outcome::PlannerRuleOutcome, storage::outdated_volumes,
+    Action, ClusterWithKnownMembers, TooFewHealthyVotersError, Waiting, storage::outdated_volumes,
 };
-
-/// Adds a learner at the lowest free ordinal. May first wait for a former member's pod and PVC to be deleted.
-pub(in crate::plan) fn plan_adding_learner(
-    cluster: &ClusterWithKnownMembers<'_>,
-) -> PlannerRuleOutcome {
-    if let Some(waiting) = why_external_voter_blocks_member_add(cluster) {
-        return PlannerRuleOutcome::Wait(waiting);
-    }
-    let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
-    let member = cluster.desired.identity.member_name(ordinal);
-    let leftover = |what| PlannerRuleOutcome::Wait(Waiting::Leftovers { member, what });
-    // An ordinal between two members needs no wait: its old PVC disappears when its pod is restarted.
-    let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
-    if cluster.observed.pods.contains_key(&ordinal) && is_above {
-        return leftover("pod");
-    }
-    let claim = cluster.observed.claims.get(&ordinal);
-    if is_above && claim.is_some_and(|claim| claim.terminating) {
-        return leftover("volume");
-    }
-    PlannerRuleOutcome::Act(Action::AddLearner { ordinal })
-}
 
 /// Checks that member `id` can be removed. A voter that sees a leader may be removed only while all other voters are
 /// healthy. If `id` is corrupt, other corrupt voters do not block its removal, because they will never become healthy.

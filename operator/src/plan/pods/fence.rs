@@ -15,7 +15,6 @@ use crate::{
         Action, ClusterWithKnownMembers, RestartReason, TooFewHealthyVotersError, Waiting,
         membership::{data_loss, steps},
         outcome::PlannerRuleOutcome,
-        placement,
     },
     resources::member_config,
     validate::Desired,
@@ -184,7 +183,7 @@ fn check_can_fence_member(
     {
         return Ok(());
     }
-    if placement::is_resize_in_progress(cluster) {
+    if cluster.is_change_in_progress() {
         return Err("members are being added or removed. The operator waits until that has \
             finished"
             .to_owned());

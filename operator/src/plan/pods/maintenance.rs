@@ -7,32 +7,14 @@ use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use super::template;
 use crate::{
     api::MaintenanceWindowState, api::StepAction, cluster::identity::MAINTENANCE_ANNOTATION,
-    etcd::MemberStatusResponse, observe::Observed, plan::Waiting,
-    resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION, validate::Desired,
+    observe::Observed, plan::Waiting, resources::stateful_set::POD_TEMPLATE_RENDERER_VERSION,
+    validate::Desired,
 };
 
 const APPROVAL_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
-pub(crate) fn must_defer_maintenance(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
-) -> bool {
-    effective_maintenance_window_state(desired, observed, now) != MaintenanceWindowState::Open
-}
-
-/// Returns whether the maintenance window is open. A `NOSPACE` alarm forces it open, because freeing space is urgent.
-fn effective_maintenance_window_state(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
-) -> MaintenanceWindowState {
-    let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
-    if is_full { MaintenanceWindowState::Open } else { maintenance_window_state(desired, now) }
-}
-
 /// Whether maintenance must wait: no maintenance window is open, and the user has not approved it by annotation.
-pub(in crate::plan) fn is_outside_maintenance_window(desired: &Desired, now: Timestamp) -> bool {
+pub(crate) fn is_outside_maintenance_window(desired: &Desired, now: Timestamp) -> bool {
     maintenance_window_state(desired, now) != MaintenanceWindowState::Open
 }
 
@@ -48,9 +30,7 @@ pub(in crate::plan) fn why_waiting_for_maintenance_window(
     now: Timestamp,
     what: String,
 ) -> Option<Waiting> {
-    let MaintenanceWindowState::Closed(opens) =
-        effective_maintenance_window_state(desired, observed, now)
-    else {
+    let MaintenanceWindowState::Closed(opens) = maintenance_window_state(desired, now) else {
         return None;
     };
     let unread = desired.approved_at.clone().filter(|it| parse_approval_time(it).is_none());

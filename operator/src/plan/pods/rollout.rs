@@ -25,7 +25,6 @@ use crate::{
         effective_spec,
         membership::{deleted_claim, external_members, steps},
         outcome::PlannerRuleOutcome,
-        placement,
         recovery::{approval, quorum_loss},
         storage::database_format,
         text::describe_rollout,
@@ -184,10 +183,28 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let Some((ordinal, member)) = follower.or(outdated.first()).copied() else {
         return PlannerRuleOutcome::Settled;
     };
-    if placement::is_resize_in_progress(cluster) || placement::has_new_learner(cluster, now) {
+    if cluster.is_change_in_progress() {
         return PlannerRuleOutcome::Settled;
     }
     restart_healthy_member(cluster, (ordinal, member), outdated.len(), now)
+}
+
+/// Whether a rolling restart has a voter left that it may restart without waiting for the user.
+pub(in crate::plan) fn is_restart_due(
+    cluster: &ClusterWithKnownMembers<'_>,
+    now: Timestamp,
+) -> bool {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let is_due = |ordinal, pod: &PodView| {
+        needs_restart(desired, observed, pod)
+            && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
+            && (pod.restart_asked
+                || !effective_spec::must_keep_current_pod_template(desired, observed, now))
+    };
+    let mut pods = cluster.voters().filter_map(|(it, _)| Some((it, observed.pods.get(&it)?)));
+    !cluster.is_change_in_progress()
+        && !is_rendered_by_newer_operator(observed)
+        && pods.any(|(ordinal, pod)| is_due(ordinal, pod))
 }
 
 /// Returns the preferred items, or all if none is preferred.
@@ -237,7 +254,7 @@ fn restart_healthy_member(
             .or_else(|| why_rejected_writes_block_upgrade(cluster));
         unsaved.or_else(|| why_downgrade_must_wait(cluster)).filter(|_| !keeps_version)
     };
-    if let Some(why) = describe_wait_before_disruption(cluster).or_else(unready) {
+    if let Some(why) = describe_wait_before_disruption(cluster, &[]).or_else(unready) {
         return wait(why);
     }
     if let Err(refusal) = cluster.gate.check_restart(member.id) {
@@ -364,19 +381,20 @@ fn why_rejected_writes_block_upgrade(cluster: &ClusterWithKnownMembers<'_>) -> O
 }
 
 /// Returns what to wait for before a healthy member may be restarted or defragmented. `None` if every voter is healthy,
-/// ready and caught up.
+/// ready and caught up, except those with the IDs in `absent`.
 ///
 /// The text completes a sentence such as "demo-2 will be restarted once ...", for example with "demo-1 is ready".
 pub(in crate::plan) fn describe_wait_before_disruption(
     cluster: &ClusterWithKnownMembers<'_>,
+    absent: &[u64],
 ) -> Option<String> {
-    if let Some(id) = cluster.gate.unhealthy_voters().next() {
+    if let Some(id) = cluster.gate.unhealthy_voters().find(|it| !absent.contains(it)) {
         let (name, why) = (cluster.member_name(id), cluster.why_member_is_unhealthy(id));
         return Some(format!("{name} is healthy (current problem: {why})"));
     }
     let observed = cluster.observed;
     let leader = observed.leader().and_then(|id| observed.status_response_by_member_id(id))?;
-    cluster.voters().find_map(|(ordinal, member)| {
+    cluster.voters().filter(|it| !absent.contains(&it.1.id)).find_map(|(ordinal, member)| {
         let name = cluster.desired.identity.member_name(ordinal);
         let whole = cluster.desired.pod_template.has_sidecars_or_readiness_gates();
         let pod = observed.pods.get(&ordinal);

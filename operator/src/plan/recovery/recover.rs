@@ -39,7 +39,10 @@ use crate::{
             external_members,
         },
         outcome::PlannerRuleOutcome,
-        pods::{fence, restart::action_to_restart_pod, template},
+        pods::{
+            displacing_pod::restart_pod_on_node_of_voter, fence, restart::action_to_restart_pod,
+            template,
+        },
         quorum_size,
     },
     resources::member_config,
@@ -102,7 +105,7 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     let voters = voter_config_files_from_status(desired, observed);
     let is_voter = |it| voters.contains_key(&member_config::file_name(&desired.identity, it));
     Plan {
-        action: restart_pod_on_node_of_voter(observed, is_voter),
+        action: restart_pod_on_node_of_voter(observed, is_voter, now),
         approvals,
         options,
         waiting: Some(if loss.is_permanent() {
@@ -168,7 +171,7 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
         .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
         .or_else(|| restart_pod_of_dropped_member(observed, ordinal))
-        .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal));
+        .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal, now));
     Some(plan)
 }
 
@@ -229,21 +232,6 @@ fn restart_pod_of_dropped_member(observed: &Observed, survivor: u32) -> Option<A
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
         **ordinal != survivor && pod.joined && !pod.terminating && observed.is_pvc_intact(**ordinal)
-    })?;
-    action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
-}
-
-/// Restarts, once, the pod of a non-voter that may have taken a voter's node while the voter's pod was recreated. Under a
-/// required anti-affinity, a voter with a node-local volume could otherwise never be scheduled.
-fn restart_pod_on_node_of_voter(
-    observed: &Observed,
-    is_voter: impl Fn(u32) -> bool,
-) -> Option<Action> {
-    let (voters, others): (Vec<_>, Vec<_>) = observed.pods.iter().partition(|it| is_voter(*it.0));
-    let (_, repelled) = voters.iter().find(|(_, pod)| pod.is_blocked_by_anti_affinity())?;
-    let (ordinal, _) = others.into_iter().find(|(ordinal, pod)| {
-        let is_older = pod.node.is_some() && pod.created < repelled.created;
-        is_older && !pod.terminating && observed.is_pvc_intact(**ordinal)
     })?;
     action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
 }

@@ -108,7 +108,7 @@ fn plan_restore_onto_first_volume(
         restore::is_backup_restored_onto_claim(claim, &source.backup, replaces)
     });
     let pod = observed.restore.as_ref()?.pod.as_ref();
-    if let Some(deletion) = restore::plan_to_replace_unbound_claim(desired, observed, now) {
+    if let Some(deletion) = restore::plan_to_replace_unusable_claim(desired, observed, now) {
         return Some(deletion);
     }
     Some(match (pod, is_restored) {

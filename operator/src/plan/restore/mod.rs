@@ -14,14 +14,15 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Action, EmptyClusterBootstrapStep, InitialCluster, Plan, Waiting, bootstrap,
-    describe_first_pod_problem, storage::outdated_volumes::is_unbound_despite_corrected_class,
+    describe_first_pod_problem, recovery::recover::retain_volume,
+    storage::outdated_volumes::is_unbound_despite_corrected_class,
 };
 use crate::{
-    agent::protocol::AgentOutcome,
+    agent::protocol::{AgentOutcome, split_failure_text_and_restorable_revision},
     api::{RestorePhase, legacy_messages},
     cluster::desired::RestoreSource,
     k8s::quantity,
-    observe::{AgentPod, AgentState, ClaimView, Observed},
+    observe::{AgentPod, AgentState, ClaimView, DroppedMemberDataRetention, Observed},
     resources::{member_config, stateful_set::BACKUP_NAME_OF_DISCARDED_RESTORE},
     validate::Desired,
 };
@@ -30,8 +31,10 @@ use crate::{
 /// fields `claim` and `pod` are UIDs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreStep {
-    /// Adopt a PVC of an earlier cluster. `held_back_member` is the ID of a member that must never start from it.
+    /// Adopt a PVC of an earlier cluster. `held_back_member` is the ID of a member that must not start from it.
     TakeOver { ordinal: u32, claim: String, held_back_member: Option<String> },
+    /// Keep the `member` with this ID from starting from an adopted PVC. Without one, let the PVC's member start.
+    HoldBack { ordinal: u32, claim: String, member: Option<String> },
     /// Delete a member pod of an earlier cluster that has no owner and is not running.
     DeleteLeftPod { ordinal: u32, pod: String },
     /// Create the restore pod, which writes the backup to the first member's volume.
@@ -80,21 +83,29 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
         // The StatefulSet was scaled by hand, and its pod holds the volume.
         return Plan { replicas: Some(0), ..plan_for_restore_in_progress(None, None, false) };
     }
-    plan_to_replace_unbound_claim(desired, observed, now).unwrap_or_else(|| match pod {
+    plan_to_replace_unusable_claim(desired, observed, now).unwrap_or_else(|| match pod {
         None => plan_waiting_for_next_attempt(Some(RestoreStep::Fetch), observed),
         Some(pod) => plan_from_restore_pod_state(pod, observed, now),
     })
 }
 
-/// Deletes the restore pod and then its PVC, if that PVC is unbound and the user has corrected the StorageClass.
-fn plan_to_replace_unbound_claim(
+/// Deletes the restore pod and then its PVC, if the pod can never mount that PVC. Either it is unbound and the user has
+/// corrected the StorageClass, or its volume is not where the backup is. That volume is retained, and the scheduler
+/// binds the next one beside the backup.
+fn plan_to_replace_unusable_claim(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Plan> {
-    let claim =
-        observed.claims.get(&0).filter(|it| is_unbound_despite_corrected_class(desired, it))?;
-    let action = Some(Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() });
+    let claim = observed.claims.get(&0)?;
+    let delete = || Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() };
+    let action = Some(match claim.kept {
+        _ if is_unbound_despite_corrected_class(desired, claim) => delete(),
+        _ if !observed.is_backup_volume_elsewhere => return None,
+        None => retain_volume(0, claim),
+        Some(DroppedMemberDataRetention::Volume) => delete(),
+        Some(DroppedMemberDataRetention::Claim) => return None,
+    });
     let deletion = Plan { action, ..plan_for_restore_in_progress(None, None, false) };
     let pod = observed.restore.as_ref()?.pod.as_ref();
     Some(pod.map_or(deletion, |pod| delete_restore_pod(pod, now)))
@@ -213,7 +224,8 @@ pub(super) fn plan_from_restore_pod_state(
             let pause = delay_before_restore_retry(observed, *finished);
             let is_over = finished.is_none_or(|it| now.duration_since(it) >= pause);
             let step = is_over.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-            plan_for_restore_in_progress(step, Some(message.clone()), true)
+            let (text, _) = split_failure_text_and_restorable_revision(message);
+            plan_for_restore_in_progress(step, Some(text.to_owned()), true)
         }
     }
 }

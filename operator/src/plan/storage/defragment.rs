@@ -1,11 +1,12 @@
 //! Plans defragmentation, and disarms the `NOSPACE` alarm once the databases fit their quota again.
 //!
 //! Invariants: a member serves no requests while it is defragmented, so members go one at a time, and only while all
-//! others are healthy, ready and caught up. The leader goes last, after a leadership transfer. History is never
+//! others are healthy, ready and caught up. A full database does not wait for a member that is absent anyway. The leader goes last, after a leadership transfer. History is never
 //! compacted here, because clients may need it.
 
 use jiff::Timestamp;
 
+use super::full_database;
 use crate::{
     api::{Defragmentation, version::EtcdVersion},
     cluster::defaults::WAL_RESERVED_BYTES,
@@ -14,9 +15,8 @@ use crate::{
     observe::Observed,
     plan::{
         Action, ClusterWithKnownMembers, Waiting,
-        membership::steps,
+        membership::{downtime, steps},
         outcome::PlannerRuleOutcome,
-        placement,
         pods::{maintenance, rollout, template},
     },
     resources::{member_config, pod::max_defragmentable_bytes},
@@ -43,18 +43,24 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
     if why_database_space_is_unmanaged(desired, observed).is_some() {
         return PlannerRuleOutcome::Settled;
     }
-    let mut pods = observed.pods.values();
+    let is_full = observed.has_nospace_alarm();
+    let absent = if is_full { downtime::absent_voters(cluster, now) } else { Vec::new() };
+    let restart = full_database::restart_member_for_higher_quota(cluster, &absent);
+    if !matches!(restart, PlannerRuleOutcome::Settled) {
+        return restart;
+    }
     let restarts_wait = observed.fleet_rollout_wait_reason.is_some()
-        || maintenance::must_defer_maintenance(desired, observed, now);
-    if !restarts_wait && pods.any(|pod| template::is_pod_outdated(desired, pod)) {
+        || maintenance::is_outside_maintenance_window(desired, now)
+        || !absent.is_empty();
+    if !restarts_wait && observed.pods.values().any(|it| template::is_pod_outdated(desired, it)) {
         // The pending rollout may change the quota.
         return PlannerRuleOutcome::Settled;
     }
-    if let Some(id) = member_with_stale_nospace_alarm(cluster) {
+    if let Some(id) = member_with_stale_nospace_alarm(cluster, &absent) {
         return PlannerRuleOutcome::Act(Action::DisarmSpaceAlarm { id });
     }
     if desired.defragmentation == Defragmentation::Disabled
-        || placement::is_resize_in_progress(cluster)
+        || !is_full && cluster.is_change_in_progress()
     {
         return PlannerRuleOutcome::Settled;
     }
@@ -69,10 +75,11 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
         return PlannerRuleOutcome::Wait(waiting);
     }
     // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
-    let awaits_compaction = observed.is_compacting && !has_nospace_alarm(observed);
+    let awaits_compaction = observed.is_compacting && !is_full;
     let compaction = awaits_compaction.then_some("the compaction is done");
     let busy = compaction.or(observed.is_backup_running.then_some("no backup is in progress"));
-    let why = rollout::describe_wait_before_disruption(cluster).or_else(|| busy.map(str::to_owned));
+    let why = rollout::describe_wait_before_disruption(cluster, &absent)
+        .or_else(|| busy.map(str::to_owned));
     if let Some(why) = why {
         let member = desired.identity.member_name(ordinal);
         return PlannerRuleOutcome::Wait(Waiting::Defragmentation { member, why });
@@ -101,7 +108,7 @@ pub(crate) fn why_database_space_is_unmanaged(
 fn is_defragmentation_urgent(cluster: &ClusterWithKnownMembers<'_>, member: &Member) -> bool {
     let report = cluster.observed.status_response_by_member_id(member.id);
     let quota = enforced_quota_bytes(cluster.desired, cluster.observed);
-    has_nospace_alarm(cluster.observed)
+    cluster.observed.has_nospace_alarm()
         || report.is_some_and(|report| is_near_quota(report.db_size, quota))
 }
 
@@ -116,10 +123,6 @@ pub(crate) fn enforced_quota_bytes(desired: &Desired, observed: &Observed) -> i6
 
 fn is_near_quota(size: i64, quota: i64) -> bool {
     size >= quota / 100 * NEARLY_FULL_PERCENT_OF_QUOTA
-}
-
-fn has_nospace_alarm(observed: &Observed) -> bool {
-    observed.reports.values().flatten().any(MemberStatusResponse::has_nospace_alarm)
 }
 
 /// Returns the next member worth defragmenting: highest ordinal first, as in a rollout, and the leader last.
@@ -169,15 +172,20 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
 }
 
 /// Finds a `NOSPACE` alarm that is still raised although every database now fits the quota, and returns the alarm's
-/// member ID. Returns `None` while any member is unreachable, because that member's database may be full.
-fn member_with_stale_nospace_alarm(cluster: &ClusterWithKnownMembers<'_>) -> Option<u64> {
+/// member ID. Waits for an unreachable voter, whose database may be full, unless it is `absent`. If that voter
+/// returns with a full database, it raises the alarm again, and is then defragmented.
+fn member_with_stale_nospace_alarm(
+    cluster: &ClusterWithKnownMembers<'_>,
+    absent: &[u64],
+) -> Option<u64> {
     let (observed, quota) =
         (cluster.observed, enforced_quota_bytes(cluster.desired, cluster.observed));
     let mut reports = observed.reports.values().flatten();
     let id = reports.find_map(|report| report.member_ids_with_nospace_alarm().next())?;
     let fits = |member: &Member| {
         let report = observed.status_response_by_member_id(member.id);
-        report.is_some_and(|report| report.db_size < quota / 100 * QUOTA_PERCENT_TO_DISARM_NOSPACE)
+        let fits = report.map(|it| it.db_size < quota / 100 * QUOTA_PERCENT_TO_DISARM_NOSPACE);
+        fits.unwrap_or(member.learner || absent.contains(&member.id))
     };
     cluster.members.values().all(|it| fits(it)).then_some(id)
 }

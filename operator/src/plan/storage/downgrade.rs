@@ -58,7 +58,7 @@ pub(in crate::plan) fn prepare_downgrade(
     {
         return PlannerRuleOutcome::Settled;
     }
-    let blocker = rollout::describe_wait_before_disruption(cluster);
+    let blocker = rollout::describe_wait_before_disruption(cluster, &[]);
     let blocker = blocker.or_else(|| rollout::upgrade_blocker_if_backup_incomplete(observed));
     if blocker.is_none() && downgrade_target(observed).is_none() {
         return PlannerRuleOutcome::Act(Action::EnableDowngrade { to });

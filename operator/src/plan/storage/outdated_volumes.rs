@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use crate::{
     api::extra_wal_disk_bytes,
     cluster::defaults::database_capacity_bytes,
+    etcd::Member,
     k8s::quantity,
     observe::{ClaimView, DroppedMemberDataRetention, Observed},
     plan::ClusterWithKnownMembers,
@@ -30,6 +31,12 @@ pub(in crate::plan) fn has_outdated_volume(
 ) -> bool {
     let claim = cluster.observed.claims.get(&ordinal);
     claim.is_some_and(|claim| needs_pvc_replacement(cluster.desired, claim))
+}
+
+pub(in crate::plan) fn voters_with_outdated_pvc<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+) -> impl Iterator<Item = (u32, &'a Member)> {
+    cluster.voters().filter(|(ordinal, _)| has_outdated_volume(cluster, *ordinal))
 }
 
 pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &ClaimView) -> bool {

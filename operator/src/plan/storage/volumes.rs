@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::outdated_volumes;
 use crate::{
-    etcd::{MemberStatusResponse, exit_cause::ExitCause},
+    etcd::exit_cause::ExitCause,
     k8s::quantity,
     observe::{ClaimView, Observed, PodView},
     plan::{Action, Waiting, membership::data_loss::last_exit_cause},
@@ -29,7 +29,9 @@ pub(in crate::plan) fn expand_next_volume(
             claim.requested.as_ref().is_some_and(|size| quantity::is_less(desired_size, size));
         let has_less =
             claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, desired_size));
-        larger || (asked_too_much && has_less)
+        // A statically provisioned volume may be larger than its request, and cannot be expanded.
+        let has_enough = claim.capacity.is_some() && !has_less;
+        (larger && !has_enough) || (asked_too_much && has_less)
     };
     let mut claims: Vec<_> =
         expandable_claims(desired, observed).filter(|(_, it)| !it.terminating).collect();
@@ -73,8 +75,8 @@ fn expandable_claims<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
-    let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
-        || observed.pods.values().any(is_down_with_full_disk);
+    let is_full =
+        observed.has_nospace_alarm() || observed.pods.values().any(is_down_with_full_disk);
     let stays = move |claim| {
         is_full
             || !outdated_volumes::needs_pvc_replacement(desired, claim)
@@ -128,4 +130,14 @@ pub(crate) fn largest_volume_size(observed: &Observed) -> Option<Quantity> {
 
 fn largest_quantity<'a>(sizes: impl Iterator<Item = &'a Quantity>) -> Option<&'a Quantity> {
     sizes.reduce(quantity::max_quantity)
+}
+
+/// Returns the largest request, or the size in the spec if that is larger and every volume already has that capacity.
+pub(crate) fn reported_volume_size(desired: &Desired, observed: &Observed) -> Option<Quantity> {
+    let (largest, wanted) = (largest_volume_size(observed)?, &desired.storage_size);
+    let has_enough = |claim: &ClaimView| {
+        claim.capacity.as_ref().is_some_and(|it| !quantity::is_less(it, wanted))
+    };
+    let is_met = quantity::is_less(&largest, wanted) && observed.claims.values().all(has_enough);
+    Some(if is_met { wanted.clone() } else { largest })
 }

@@ -228,12 +228,15 @@ pub enum Waiting {
     NoRoomForSpare {
         why: String,
     },
-    /// A replacement is not promoted, because the cluster could then lose fewer nodes or zones than before.
-    Misplaced {
+    /// A new member has no node or no volume, and joins once it has both.
+    NoRoom {
         member: String,
-        id: u64,
-        /// The node or zone that it shares with other members, such as `zone eu-west-1a`.
-        place: String,
+        why: String,
+    },
+    /// A member is about to be replaced in another node or zone, to keep the failure tolerance.
+    Moving {
+        member: String,
+        why: String,
     },
     /// The external members lost their data and bootstrapped a new cluster with the same ID.
     ExternalClusterRecreated,

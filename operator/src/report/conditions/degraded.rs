@@ -13,9 +13,9 @@ use crate::{
     etcd::{MemberStatusResponse, exit_cause::ExitCause},
     execute::ActionOutcome,
     k8s::quantity,
-    observe::{CorruptionVerdict, Observed, PodView},
+    observe::{CorruptionVerdict, Observed, PodView, parse_member_id},
     plan::{self, Plan, QuorumSafetyChecker, Waiting},
-    report::nospace::nospace_alarm_message,
+    report::{nospace::nospace_alarm_message, progress::planned_restart},
     validate::Desired,
 };
 
@@ -47,7 +47,12 @@ pub(super) fn degraded_condition(
     if is_still_bootstrapping(observed, plan) && !observed.membership.is_quorum_confirmed() {
         return degraded_condition_during_bootstrap(observed, plan, now);
     }
-    let starting = count_starting_voters(desired, observed, now);
+    let restarting = restarting_voter(desired, observed, outcome, gate, now);
+    if let Some(member) = restarting.as_ref().filter(|_| is_outage_planned(observed, plan)) {
+        return restarting_condition(member);
+    }
+    let starting =
+        count_starting_voters(desired, observed, now) + usize::from(restarting.is_some());
     let unhealthy = gate.unhealthy_voters().count().saturating_sub(starting);
     let verb = if unhealthy == 1 { "is" } else { "are" };
     let awaits_new_voter = |waiting: &Waiting| {
@@ -72,6 +77,9 @@ pub(super) fn degraded_condition(
         let message = format!("{unhealthy} of {} voters {verb} unhealthy", gate.voter_count());
         return new_condition(DEGRADED, true, "MemberUnhealthy", message);
     }
+    if let Some(message) = describe_missing_voters(desired, observed, plan) {
+        return new_condition(DEGRADED, true, "TooFewVoters", message);
+    }
     if let Some(message) = nospace_alarm_message(desired, observed) {
         return new_condition(DEGRADED, true, "NoSpace", message);
     }
@@ -83,10 +91,46 @@ pub(super) fn degraded_condition(
     if let Some(message) = warning_if_quota_exceeds_volume(desired, observed) {
         return new_condition(DEGRADED, true, "QuotaAboveVolume", message);
     }
-    match starting {
-        0 => new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy"),
+    match (starting, restarting) {
+        (0, _) => new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy"),
+        (_, Some(member)) => restarting_condition(&member),
         _ => new_condition(DEGRADED, false, "Starting", "a new voter does not serve clients yet"),
     }
+}
+
+fn restarting_condition(member: &str) -> Condition {
+    new_condition(DEGRADED, false, "Starting", format!("{member} is restarting as planned"))
+}
+
+/// Returns the name of the voter that is down for a planned restart.
+fn restarting_voter(
+    desired: &Desired,
+    observed: &Observed,
+    outcome: &ActionOutcome,
+    gate: &QuorumSafetyChecker,
+    now: Timestamp,
+) -> Option<String> {
+    let member = planned_restart(desired, observed, outcome, now)?.member;
+    let id = parse_member_id(&observed.voter_status(&member)?.id)?;
+    (!gate.is_healthy(id)).then_some(member)
+}
+
+/// Whether the lack of a quorum is what restarting one of at most two voters must cause.
+fn is_outage_planned(observed: &Observed, plan: &Plan) -> bool {
+    observed.status.members.iter().filter(|it| !it.learner).count() <= 2
+        && matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }))
+}
+
+/// Reports fewer voters than `spec.size`, unless the cluster is just growing to that size for the first time.
+fn describe_missing_voters(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<String> {
+    let change = plan.membership_change.as_ref()?;
+    let voters = observed.membership.members()?.iter().filter(|it| !it.learner).count();
+    let expected = if change.unscheduled.is_some() { desired.size } else { change.voters };
+    let cause = plan.waiting.as_ref().map(|it| format!(". Current state: {it}"));
+    (voters < expected as usize).then(|| {
+        let size = desired.size;
+        format!("the cluster has {voters} of {size} voters{}", cause.unwrap_or_default())
+    })
 }
 
 /// The lowest rate, in bytes per second, at which a new member is expected to receive the database.

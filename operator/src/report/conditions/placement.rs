@@ -1,15 +1,20 @@
 //! Computes `status.failureTolerance` and the condition `MembersSpread`.
 //!
-//! The tolerance keeps its value while members are added or removed, so the planner knows what the cluster could survive
-//! before the change. The condition follows the voters throughout. Both keep their values while a voter has no node.
+//! Both describe the current voters, and keep their values only while one of those has no node.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use std::collections::BTreeSet;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
+use kube::core::{Selector, SelectorExt};
 
 use super::new_condition;
 use crate::{
     api::{FailureTolerance, MEMBERS_SPREAD},
-    observe::Observed,
-    plan::placement::FailureDomain::{self, Node, Zone},
+    observe::{Observed, parse_member_id},
+    plan::placement::{
+        FailureDomain::{self, Node, Zone},
+        Placement,
+    },
     validate::Desired,
 };
 
@@ -25,7 +30,7 @@ fn placed_voters(desired: &Desired, observed: &Observed) -> Option<Vec<u32>> {
     });
     let mut voters = ordinals.collect::<Option<Vec<u32>>>()?;
     voters.sort_unstable();
-    (voters.len() >= MIN_SIZE as usize).then_some(voters)
+    Some(voters)
 }
 
 fn is_settled(desired: &Desired, observed: &Observed, voters: &[u32]) -> bool {
@@ -34,20 +39,24 @@ fn is_settled(desired: &Desired, observed: &Observed, voters: &[u32]) -> bool {
 }
 
 fn tolerance_of(observed: &Observed, voters: &[u32]) -> FailureTolerance {
-    let knows_zones = voters.iter().all(|it| Zone.of_pod(observed, *it).is_some());
-    FailureTolerance {
-        nodes: Node.tolerance(observed, voters),
-        zones: knows_zones.then(|| Zone.tolerance(observed, voters)),
-    }
+    Placement::new(observed, voters.iter().copied().map(Some)).best_tolerance(u32::MAX)
+}
+
+/// Whether the status was computed for the current voters, as far as those are known.
+fn has_same_voters(observed: &Observed) -> bool {
+    let Some(members) = observed.membership.members() else { return true };
+    let recorded = observed.status.members.iter().filter(|it| !it.learner);
+    let recorded: BTreeSet<u64> = recorded.filter_map(|it| parse_member_id(&it.id)).collect();
+    recorded == members.iter().filter(|it| !it.learner).map(|it| it.id).collect()
 }
 
 pub(in crate::report) fn failure_tolerance(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<FailureTolerance> {
-    let settled = placed_voters(desired, observed).filter(|it| is_settled(desired, observed, it));
-    let current = settled.map(|voters| tolerance_of(observed, &voters));
-    current.or(observed.status.failure_tolerance).filter(|_| desired.size >= MIN_SIZE)
+    let current = placed_voters(desired, observed).map(|voters| tolerance_of(observed, &voters));
+    let recorded = || observed.status.failure_tolerance.filter(|_| has_same_voters(observed));
+    current.or_else(recorded).filter(|_| desired.size >= MIN_SIZE)
 }
 
 pub(super) fn members_spread_condition(
@@ -58,6 +67,9 @@ pub(super) fn members_spread_condition(
     let Some(voters) = placed_voters(desired, observed) else {
         return observed.status.conditions.iter().find(|it| it.type_ == MEMBERS_SPREAD).cloned();
     };
+    if voters.len() < MIN_SIZE as usize {
+        return None;
+    }
     let tolerance = tolerance_of(observed, &voters);
     let crowded = |domain, reason| {
         let message = describe_crowded_domain(desired, observed, &voters, domain)?;
@@ -102,8 +114,39 @@ fn describe_crowded_domain(
         "The operator is adding or removing members; see the condition Progressing".to_owned()
     };
     Some(format!(
-        "the cluster loses quorum if {noun} {} fails, because it runs {}. {remedy}",
+        "the cluster loses quorum if {noun} {} fails, because it runs {}. {}{remedy}",
         domain.of_pod(observed, last)?,
         names.join(", "),
+        describe_ineffective_rule(desired).unwrap_or_default(),
+    ))
+}
+
+/// Names a spread rule whose selector matches no member. Such a rule replaces the default, and spreads nothing.
+fn describe_ineffective_rule(desired: &Desired) -> Option<String> {
+    let template = &desired.pod_template;
+    let mut labels = template.metadata.labels.clone();
+    labels.extend(desired.identity.labels());
+    let selects_members = |selector: &Option<LabelSelector>| {
+        let selector = selector.clone().and_then(|it| Selector::try_from(it).ok());
+        selector.is_some_and(|it| it.matches(&labels))
+    };
+    let spread = template.topology_spread_constraints.iter().flatten();
+    let anti_affinity = template.affinity.as_ref().and_then(|it| it.pod_anti_affinity.as_ref());
+    let terms = anti_affinity.into_iter().flat_map(|it| {
+        let preferred = it.preferred_during_scheduling_ignored_during_execution.iter().flatten();
+        let required = it.required_during_scheduling_ignored_during_execution.iter().flatten();
+        required.chain(preferred.map(|it| &it.pod_affinity_term))
+    });
+    let rules: [(_, Vec<_>); 2] = [
+        ("topologySpreadConstraints", spread.map(|it| &it.label_selector).collect()),
+        ("affinity.podAntiAffinity", terms.map(|it| &it.label_selector).collect()),
+    ];
+    let is_ineffective =
+        |it: &[&Option<_>]| !it.is_empty() && !it.iter().any(|it| selects_members(it));
+    let (field, _) = rules.iter().find(|(_, selectors)| is_ineffective(selectors))?;
+    Some(format!(
+        "No labelSelector in spec.podTemplate.{field} selects the members, which have the label \
+         app.kubernetes.io/instance={}. ",
+        desired.identity.name
     ))
 }

@@ -107,10 +107,7 @@ fn find_blocker(
 
 /// Whether Kubernetes reports a problem with a member's or seed pod, or a member has had time to start and is not up.
 fn has_stuck_pod(observed: &Observed, now: Timestamp) -> bool {
-    let has_problem = |pod: &PodView| {
-        let problem = pod.not_running_reason.as_deref();
-        problem.is_some_and(|it| !["ContainerCreating", "PodInitializing"].contains(&it))
-    };
+    let has_problem = PodView::has_start_problem;
     let is_late = |pod: &PodView| {
         pod.created.is_some_and(|it| now.duration_since(it) >= MEMBER_START_TIMEOUT)
     };

@@ -45,6 +45,7 @@ fn find_other_volume_or_version(Facts { observed, resource, .. }: Facts) -> Opti
         let what = if classes.is_some_and(|(has, wanted)| has != wanted) {
             "a volume of another StorageClass"
         } else if bytes(&pod.volume_size).is_some_and(|it| Some(it) < bytes(&resource.volume_size))
+            && !pod.has_volume_of_size(resource.volume_size.as_deref())
         {
             "a smaller volume"
         } else if version.is_some_and(|it| *it != resource.version) && !resource.version.is_empty()

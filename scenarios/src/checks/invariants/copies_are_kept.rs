@@ -3,10 +3,15 @@
 //! Each voter's data directory is one copy, even if the voter is not running. A copy on a terminating PVC counts until
 //! its pod is gone. Scaling to 0 must keep every copy, except those on PVCs that are already terminating.
 //!
+//! A voter that has not answered for `spec.replaceMemberAfter` may be removed, but its volume must then be retained.
+//!
 //! Source: etcd documentation, "Failure modes": acknowledged writes survive as long as a majority of the disks does.
 //! Checking quorum is not enough, because removing a member before its replacement has the data also costs a copy.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chaos::{
     Observation,
@@ -25,7 +30,45 @@ use super::Invariant;
 /// out an action that it planned before the change.
 const REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-pub(super) struct KeepsEnoughDataCopies;
+/// How much earlier than the harness the operator may have seen a member stop.
+const OBSERVATION_TOLERANCE: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct KeepsEnoughDataCopies {
+    /// When each member last answered from a ready pod, or else was first listed, by member ID.
+    answered: BTreeMap<u64, Duration>,
+    /// The members that were removed with their data, for being down.
+    replaced: BTreeSet<u64>,
+}
+
+impl KeepsEnoughDataCopies {
+    fn judge_call(&mut self, record: &DestructiveCall, observed: &Observation) -> Option<String> {
+        if let DropsVolumes(claims) = &record.act
+            && record
+                .before
+                .member_data_on_pvcs(claims)
+                .any(|it| self.replaced.contains(&it.1.member))
+        {
+            let call = &record.call;
+            return Some(format!(
+                "the operator sent {call}, which deleted the data of a member that was only down"
+            ));
+        }
+        let lost = find_lost_copy(record, observed)?;
+        let delay = observed.resource.as_ref().and_then(|it| it.replaces_member_after);
+        let is_overdue = |id| {
+            let times = self.answered.get(id).zip(delay);
+            times.is_some_and(|(at, delay)| *at + delay <= record.at + OBSERVATION_TOLERANCE)
+        };
+        match &record.act {
+            RemovesMember(id) if is_overdue(id) => {
+                self.replaced.insert(*id);
+                None
+            }
+            _ => Some(lost),
+        }
+    }
+}
 
 impl Invariant for KeepsEnoughDataCopies {
     fn name(&self) -> &'static str {
@@ -41,8 +84,14 @@ impl Invariant for KeepsEnoughDataCopies {
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
-        let mut calls = observed.destructive_calls.iter();
-        calls.find_map(|record| find_lost_copy(record, observed))
+        let found = observed.destructive_calls.iter().find_map(|it| self.judge_call(it, observed));
+        let serving =
+            observed.pods.iter().filter(|it| it.ready).filter_map(|it| it.member.as_ref());
+        self.answered.extend(serving.map(|it| (it.id, observed.at)));
+        for id in observed.resource.iter().flat_map(|it| it.member_names.keys()) {
+            self.answered.entry(*id).or_insert(observed.at);
+        }
+        found
     }
 }
 
@@ -101,7 +150,7 @@ mod tests {
     };
 
     fn violation_for(act: DestructiveCallEffect, before: ClusterDataPlacement) -> Option<String> {
-        KeepsEnoughDataCopies.judge(&observation_with_call(act, before))
+        KeepsEnoughDataCopies::default().judge(&observation_with_call(act, before))
     }
 
     #[test]
@@ -112,27 +161,47 @@ mod tests {
     }
 
     #[test]
+    fn a_voter_may_be_removed_once_it_was_down_for_long_enough_but_keeps_its_volume() {
+        let removal_after = |minutes: u64| {
+            let mut rule = KeepsEnoughDataCopies::default();
+            rule.answered.insert(2, Duration::ZERO);
+            let mut observed =
+                observation_with_call(RemovesMember(2), data_placement(3, 3, &[1, 2, 3]));
+            observed.resource.get_or_insert_default().replaces_member_after =
+                Some(Duration::from_secs(1800));
+            observed.destructive_calls[0].at = Duration::from_secs(minutes * 60);
+            (rule.judge(&observed), rule)
+        };
+        assert!(removal_after(29).0.is_some());
+        let (evidence, mut rule) = removal_after(30);
+        assert_eq!(evidence, None);
+        let deletion =
+            observation_with_call(DropsVolumes(claim_names(&[2])), data_placement(3, 1, &[1, 2]));
+        assert!(rule.judge(&deletion).is_some_and(|it| it.contains("only down")));
+    }
+
+    #[test]
     fn disk_loss_just_before_a_removal_is_tolerated() {
         let mut observed =
             observation_with_call(RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
-        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies::default().judge(&observed).is_some());
         observed.destroyed =
             observed.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
-        assert_eq!(KeepsEnoughDataCopies.judge(&observed), None);
+        assert_eq!(KeepsEnoughDataCopies::default().judge(&observed), None);
         observed.destroyed = Some(Duration::ZERO);
         observed.destructive_calls[0].at = REACTION_GRACE_PERIOD;
-        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies::default().judge(&observed).is_some());
     }
 
     #[test]
     fn resize_just_before_a_removal_is_tolerated() {
         let mut observed = observation_with_call(RemovesMember(2), data_placement(5, 2, &[1, 2]));
-        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies::default().judge(&observed).is_some());
         observed.destructive_calls[0].at = Duration::from_secs(60);
         observed.resized = Some((Duration::from_millis(59_900), 1));
-        assert_eq!(KeepsEnoughDataCopies.judge(&observed), None);
+        assert_eq!(KeepsEnoughDataCopies::default().judge(&observed), None);
         observed.resized = Some((Duration::from_secs(50), 1));
-        assert!(KeepsEnoughDataCopies.judge(&observed).is_some());
+        assert!(KeepsEnoughDataCopies::default().judge(&observed).is_some());
     }
 
     #[test]
@@ -159,7 +228,7 @@ mod tests {
             let before = ClusterDataPlacement { voters: None, ..data_placement(3, 3, &[1, 2]) };
             let mut observed = observation_with_call(DropsVolumes(claim_names(&[member])), before);
             observed.removed_voters.insert(1);
-            KeepsEnoughDataCopies.judge(&observed)
+            KeepsEnoughDataCopies::default().judge(&observed)
         };
         assert_eq!(violation_for_deleting(1), None);
         assert!(violation_for_deleting(2).is_some());

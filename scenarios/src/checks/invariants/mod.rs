@@ -163,7 +163,7 @@ impl Default for InvariantMonitor {
             Box::new(one_membership_change::OneMembershipChangeAtATime),
             Box::new(removed_stays_removed::RemovedStaysRemoved::default()),
             Box::new(quorum_is_kept::QuorumIsKept::default()),
-            Box::new(copies_are_kept::KeepsEnoughDataCopies),
+            Box::new(copies_are_kept::KeepsEnoughDataCopies::default()),
             Box::new(unique_data_is_kept::LastCopyOfDataIsKept::default()),
             Box::new(no_empty_successor::ClusterIsNotRecreatedEmpty::default()),
             Box::new(pause_is_respected::PauseIsRespected::default()),

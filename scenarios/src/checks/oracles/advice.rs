@@ -74,9 +74,6 @@ impl ClusterEvidence<'_> {
             ),
             StepAction::PatchSpec { patch } => self.objection_to_patch(step, patch),
             StepAction::Provide { need, .. } => self.objection_to_need(step, *need),
-            StepAction::Etcdctl { .. } if step.reason == "MemberMisplaced" => {
-                self.objection_to_new_node(step)
-            }
             StepAction::Etcdctl { .. } => {
                 unless(!self.requires_client_certificates(), "the operator can log in")
             }
@@ -119,7 +116,7 @@ impl ClusterEvidence<'_> {
 
     fn objection_to_need(&self, step: &NextStep, need: Need) -> Option<Objection> {
         match need {
-            Need::Node => self.objection_to_new_node(step),
+            Need::Node => self.objection_to_new_node(),
             Need::MetricsAccess => unless(self.has_mesh, "nothing blocks the metrics"),
             Need::ValidSpec if step.reason == "LoginRequired" => {
                 Some("the clients have no certificates")
@@ -148,7 +145,7 @@ impl ClusterEvidence<'_> {
         }
     }
 
-    fn objection_to_new_node(&self, step: &NextStep) -> Option<Objection> {
+    fn objection_to_new_node(&self) -> Option<Objection> {
         let room = Room::new(self.objects.as_ref()?);
         let size = self.resource.wanted as usize;
         // A new node would also free a repair that wrongly waits for one.
@@ -159,18 +156,12 @@ impl ClusterEvidence<'_> {
         let has_old_volume = |pod: &ObservedPod| {
             let class = self.resource.storage_class.as_ref();
             pod.volume_going
-                || pod.volume_size != self.resource.volume_size
+                || !pod.has_volume_of_size(self.resource.volume_size.as_deref())
                 || class.is_some_and(|it| pod.storage_class.as_ref() != Some(it))
         };
         let spare = usize::from(self.observed.pods.iter().any(has_old_volume));
-        let recorded = &self.oracles.object["status"]["failureTolerance"];
-        let recorded = ["nodes", "zones"].map(|it| recorded[it].as_u64().unwrap_or(0) as usize);
-        let best = room.best_tolerance(size);
-        let weakens = (0..2).any(|it| best[it] < recorded[it].min(size / 2));
         unless(
-            !self.has_quorum()
-                || room.total() < size + spare
-                || step.reason == "MemberMisplaced" && weakens,
+            !self.has_quorum() || room.total() < size + spare,
             "the cluster has quorum, and the nodes have room for it",
         )
     }

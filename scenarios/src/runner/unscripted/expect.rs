@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use chaos::json_path;
+use operator::api::DEFAULT_REPLACE_MEMBER_AFTER;
 use serde_json::{Value, json};
 
 use super::{RunFailure, ScenarioRun, StepResult, advice::Deliberation};
@@ -16,7 +17,7 @@ use crate::{
             },
             spec,
         },
-        room::Room,
+        room::{Room, has_member_without_node_for_volume},
     },
     client::{object_fields::FlattenedObjectFields, second_cluster_name},
     inputs::{INPUT_TABLE, YamlFlowMapping},
@@ -72,7 +73,7 @@ impl ScenarioRun<'_> {
         progress: impl AsyncFn(&mut Self) -> Result<ExpectationProgress, RunFailure>,
     ) -> StepResult {
         let mut deadline = self.user.elapsed() + expectation.max_check_duration();
-        let mut advice = Deliberation::default();
+        let (mut advice, mut has_waited_for_replacement) = (Deliberation::default(), false);
         loop {
             self.observe_and_check_invariants().await?;
             let Waiting(missing) = progress(self).await? else { return Ok(()) };
@@ -83,6 +84,10 @@ impl ScenarioRun<'_> {
                 self.skip_expectation(expectation, "the user could not take the advised step");
                 return Ok(());
             }
+            if self.user.elapsed() >= deadline && !has_waited_for_replacement {
+                has_waited_for_replacement = true;
+                deadline += self.delay_before_replacement().unwrap_or_default();
+            }
             if self.user.elapsed() >= deadline {
                 let mut failure = expectation_timeout_failure(expectation, &missing);
                 failure.reason.extend(advice.objections.iter().map(|it| format!(". {it}")));
@@ -90,6 +95,14 @@ impl ScenarioRun<'_> {
             }
             self.advance_time_with_observe_interval(POLL_INTERVAL, POLL_INTERVAL).await?;
         }
+    }
+
+    /// Returns how long the spec lets the operator wait for a member's node, if no usable node can mount its volume.
+    fn delay_before_replacement(&self) -> Option<Duration> {
+        let objects = self.user.read_objects_for_fact_checks(&self.scenario.cluster.name)?;
+        let delay = self.last.as_ref()?.resource.as_ref()?.replaces_member_after;
+        has_member_without_node_for_volume(&objects)
+            .then_some(delay.unwrap_or(DEFAULT_REPLACE_MEMBER_AFTER.unsigned_abs()))
     }
 
     pub(super) fn evidence_with_objects(&self) -> Result<ClusterEvidence<'_>, RunFailure> {

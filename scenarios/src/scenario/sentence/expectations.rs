@@ -42,7 +42,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     with_args(
         "expect nothing is left within <duration>",
         "the cluster and all its objects are deleted, including its volumes. If a member's PVC \
-         was deleted or its data was destroyed, the volumes in status.keptVolumes may remain",
+         was deleted, restored or wiped, the volumes in status.keptVolumes may remain",
         |values| sole_duration(values).map(|within| Expectation::NothingLeft { within }),
     ),
     with_args(

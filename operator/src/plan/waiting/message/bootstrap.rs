@@ -28,7 +28,7 @@ pub(super) fn other_cluster(expected: &str, found: &str) -> String {
     )
 }
 
-pub(super) fn unowned_object(UnownedObject { kind, name, owner }: &UnownedObject) -> String {
+pub(super) fn unowned_object(UnownedObject { kind, name, owner, .. }: &UnownedObject) -> String {
     format!(
         "a {kind} named {name} already exists and belongs to {owner}. This EtcdCluster \
          needs the name for its own {kind}. Option 1, only if this EtcdCluster has no \

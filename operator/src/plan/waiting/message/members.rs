@@ -29,12 +29,14 @@ pub(super) fn quorum_at_risk(step: &str, refusal: &TooFewHealthyVotersError) -> 
     )
 }
 
-pub(super) fn misplaced(member: &str, id: u64, place: &str) -> String {
+pub(super) fn no_room(member: &str, why: &str) -> String {
+    format!("{member} joins the cluster once its pod has a node and a volume. Obstacle: {why}")
+}
+
+pub(super) fn moving(member: &str, why: &str) -> String {
     format!(
-        "the operator does not promote {member}, because it shares {place} with other \
-         members, so the cluster would survive fewer failures than before. Make room \
-         for the pod elsewhere; the operator recreates it every 5 minutes. To accept \
-         this placement, run `etcdctl member promote {id:x}`"
+        "{member} shares a node or zone with other members, so the cluster would survive fewer \
+         failures than before. The operator will replace it elsewhere once {why}"
     )
 }
 

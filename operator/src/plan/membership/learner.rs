@@ -1,22 +1,28 @@
-//! Scales a cluster up: adds each member as a learner and promotes it once it has caught up.
+//! Promotes a learner once it has caught up, or withdraws it.
 //!
 //! Invariants: voters are added one at a time. Learners do not affect quorum, so where etcd allows two (3.6), the
 //! second is added before the first is promoted.
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{evacuate, external_members, replace_volumes, steps};
+use super::{external_members, last_copy, target::Target, vacancy};
 use crate::{
     api::version::EtcdVersion,
     etcd::Member,
     observe::PodView,
     plan::{
-        Action, ClusterWithKnownMembers, RemovalReason, Waiting, bootstrap::join,
-        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER, outcome::PlannerRuleOutcome, placement,
-        pods::fence, storage::database_format, text::trim_full_stop,
+        Action, ClusterWithKnownMembers, RemovalReason, Waiting,
+        bootstrap::join,
+        cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER,
+        outcome::{PlannerRuleOutcome, first_action_or_wait},
+        pods::{displacing_pod, fence},
+        storage::{database_format, outdated_volumes},
     },
     validate::Desired,
 };
+
+/// How long a learner's pod may be unschedulable. The scheduler also says so while a volume is being provisioned.
+const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(20);
 
 /// How long a learner may make no progress before it is removed and added again. A limit is needed because a stuck
 /// learner blocks all other membership changes.
@@ -31,46 +37,64 @@ const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 /// etcd rejects new members until the voters have been connected for 5 s, so this timeout must be well above 5 s.
 const ADD_SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
-/// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.
-pub(in crate::plan) fn reconcile_learners(
+pub(super) fn promote_or_withdraw_learners(
     cluster: &ClusterWithKnownMembers<'_>,
+    target: &Target<'_>,
     now: Timestamp,
 ) -> PlannerRuleOutcome {
-    let desired = cluster.desired;
-    let mut first_wait = None;
-    for (ordinal, member) in cluster.learners() {
-        let is_needed = ordinal < desired.size
-            || evacuate::needs_replacement_learner(cluster)
-            || evacuate::are_all_voter_pvcs_deleted(cluster);
-        if !is_needed && !replace_volumes::should_keep_extra_member(cluster, now) {
-            return remove_learner(ordinal, member, RemovalReason::ScaleDown);
+    first_action_or_wait(cluster.learners().map(|(ordinal, member)| {
+        if let Some(why) = reason_to_withdraw(cluster, target, (ordinal, member), now) {
+            return remove_learner(ordinal, member, why);
         }
-        if !is_needed && has_spare_no_room(cluster, ordinal, member.id, now) {
-            return remove_learner(ordinal, member, RemovalReason::LearnerTimedOut);
-        }
-        if let Some(second) = plan_adding_second_learner(desired, cluster, now) {
-            return PlannerRuleOutcome::Act(second);
-        }
-        match promote_learner_if_ready(cluster, ordinal, member, now) {
-            PlannerRuleOutcome::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
-            decided => return decided,
-        }
-    }
-    first_wait.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Wait)
+        let second = plan_adding_second_learner(cluster, target, now).map(PlannerRuleOutcome::Act);
+        second.unwrap_or_else(|| promote_learner_if_ready(cluster, ordinal, member, now))
+    }))
 }
 
-/// Whether a spare member may have taken a voter's node, or has waited too long for one of its own.
-fn has_spare_no_room(
+fn reason_to_withdraw(
+    cluster: &ClusterWithKnownMembers<'_>,
+    target: &Target<'_>,
+    (ordinal, member): (u32, &Member),
+    now: Timestamp,
+) -> Option<RemovalReason> {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let claim = observed.claims.get(&ordinal).filter(|_| !member.has_started());
+    if !target.needs_member(cluster, ordinal) {
+        Some(RemovalReason::ScaleDown)
+    } else if claim.is_some_and(|it| {
+        outdated_volumes::is_unbound_with_old_storage_class(desired, observed, it)
+    }) {
+        Some(RemovalReason::VolumeOutdated)
+    } else if why_learner_has_no_room(cluster, ordinal, now).is_some() {
+        // Without the record, the next plan would add the learner again.
+        (cluster.recorded_unscheduled_ordinal() == Some(ordinal)).then_some(RemovalReason::NoRoom)
+    } else {
+        let is_dispensable = last_copy::has_voter_with_durable_data(observed);
+        (is_dispensable && target.spread.should_reschedule(ordinal))
+            .then_some(RemovalReason::Misplaced)
+    }
+}
+
+/// Says why a learner has no node, or has one that a voter may need.
+pub(super) fn why_learner_has_no_room(
     cluster: &ClusterWithKnownMembers<'_>,
     ordinal: u32,
-    id: u64,
     now: Timestamp,
-) -> bool {
-    let is_unschedulable =
-        |it| cluster.observed.pods.get(&it).is_some_and(PodView::is_unschedulable);
-    let is_late = |since| now.duration_since(since) > LEARNER_NO_PROGRESS_TIMEOUT;
-    cluster.voters().any(|it| is_unschedulable(it.0))
-        || is_unschedulable(ordinal) && learner_added_at(cluster, id).is_some_and(is_late)
+) -> Option<String> {
+    let observed = cluster.observed;
+    let is_stuck = |voter: &u32| {
+        observed.pods.get(voter).is_some_and(PodView::is_unschedulable)
+            || observed.refused_pods.contains_key(voter)
+    };
+    if let Some(voter) =
+        displacing_pod::voter_that_may_need_node_of(cluster, ordinal).filter(is_stuck)
+    {
+        return Some(format!("it gave way to {}", cluster.desired.identity.member_name(voter)));
+    }
+    // A pod on a terminating PVC is its predecessor's, and is about to be recreated.
+    let pod = observed.pods.get(&ordinal).filter(|it| it.is_unschedulable() && !it.terminating)?;
+    let is_late = now.duration_since(pod.created?) >= SCHEDULING_TIMEOUT;
+    (is_late && observed.is_pvc_intact(ordinal)).then(|| observed.unresponsive_reason(ordinal))
 }
 
 fn promote_learner_if_ready(
@@ -96,11 +120,10 @@ fn promote_learner_if_ready(
     if has_learner_taken_removed_member_id(cluster, ordinal, member) {
         return remove_learner(ordinal, member, RemovalReason::LearnerHasRemovedId);
     }
-    // Until the learner has joined, the pod may be that of the member that it replaces.
-    let has_joined = member.has_started() || cluster.is_member_running_and_joined(ordinal);
-    let misplaced = placement::why_learner_is_misplaced(cluster, ordinal, member);
-    if let Some(waiting) = misplaced.filter(|_| has_joined) {
-        return PlannerRuleOutcome::Wait(waiting);
+    if let Some(voter) = displacing_pod::voter_that_may_need_node_of(cluster, ordinal) {
+        let voter = cluster.desired.identity.member_name(voter);
+        let trouble = Some(format!("{voter} has no node, and may need this one"));
+        return PlannerRuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
     }
     // A learner still answers during its `preStop` hook, but would be a voter that is down.
     let is_stopping = cluster.is_pod_terminating(ordinal);
@@ -170,7 +193,7 @@ fn learner_unreachable_reason(
 
 /// Whether the learner has been waiting for promotion for longer than `LEARNER_NO_PROGRESS_TIMEOUT`. If the time at which it was
 /// added is unknown, its pod's age is used. Always false while the learner is receiving a snapshot or its pod is
-/// unschedulable, because removing and re-adding the learner would not help.
+/// unschedulable, because adding it again at once would not help.
 fn has_learner_timed_out(
     cluster: &ClusterWithKnownMembers<'_>,
     ordinal: u32,
@@ -231,27 +254,20 @@ fn promote_learner_not_yet_serving(
         return PlannerRuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
     let member = cluster.desired.identity.member_name(ordinal);
-    let is_repelled =
-        cluster.observed.pods.get(&ordinal).is_some_and(PodView::is_repelled_by_other_pods);
-    let trouble = cluster.pod_problem(ordinal).map(|problem| {
-        match is_repelled && cluster.desired.maintenance.is_some() {
-            true => format!("{}. {RELAXED_RULE_ADVICE}", trim_full_stop(&problem)),
-            false => problem,
-        }
-    });
-    PlannerRuleOutcome::Wait(Waiting::LearnerStarting { member, trouble })
+    PlannerRuleOutcome::Wait(Waiting::LearnerStarting {
+        member,
+        trouble: cluster.pod_problem(ordinal),
+    })
 }
-
-const RELAXED_RULE_ADVICE: &str = "The other members keep their anti-affinity until they restart, which \
-    waits for a maintenance window. To start now, approve maintenance-approved-at";
 
 /// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. The first must
 /// join beforehand, because two learners that start together each wait for the other to publish its member name.
 fn plan_adding_second_learner(
-    desired: &Desired,
     cluster: &ClusterWithKnownMembers<'_>,
+    target: &Target<'_>,
     now: Timestamp,
 ) -> Option<Action> {
+    let desired = cluster.desired;
     let learners: Vec<_> = cluster.learners().collect();
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < size;
@@ -266,7 +282,9 @@ fn plan_adding_second_learner(
     {
         return None;
     }
-    steps::plan_adding_learner(cluster).into_action()
+    let ordinal = cluster.lowest_free_ordinal();
+    let may_join = vacancy::why_member_cannot_join(cluster, target, ordinal, now).is_none();
+    may_join.then_some(Action::AddLearner { ordinal })
 }
 
 /// Returns how many learners may exist at once. Each etcd version has its own limit, and the lowest among the voters
@@ -288,30 +306,6 @@ fn learner_limit(desired: &Desired, cluster: &ClusterWithKnownMembers<'_>) -> us
         cluster.voters().map(|(_, member)| of_voter(member).unwrap_or(1)).min().unwrap_or(1);
     let limit = limit.min(back_to.unwrap_or(desired.version).learner_limit());
     limit.min(desired.defaults.max_learners())
-}
-
-/// Adds the next missing member if no other membership change is in progress.
-pub(in crate::plan) fn add_next_member(
-    cluster: &ClusterWithKnownMembers<'_>,
-) -> PlannerRuleOutcome {
-    let desired = cluster.desired;
-    let complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
-    let too_many = cluster.voter_count() > desired.size;
-    if complete || too_many || cluster.has_learners() {
-        return PlannerRuleOutcome::Settled;
-    }
-    if let Some(waiting) = fence::why_fence_delays_scaling(cluster) {
-        return PlannerRuleOutcome::Wait(waiting);
-    }
-    if !cluster.gate.has_quorum() {
-        let why = "too few voters are healthy".to_owned();
-        return PlannerRuleOutcome::Wait(Waiting::MembershipUnknown {
-            why,
-            trouble: None,
-            advice: None,
-        });
-    }
-    steps::plan_adding_learner(cluster)
 }
 
 fn remove_learner(ordinal: u32, member: &Member, why: RemovalReason) -> PlannerRuleOutcome {

@@ -1,0 +1,58 @@
+//! Computes `status.membershipChange`, which carries a change's goal, attempts and deadline from one plan to the next.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{downtime, learner, target::Target};
+use crate::{
+    api::{MembershipChange, UnscheduledMember},
+    error::abbreviate,
+    k8s::time::truncate_to_seconds,
+    plan::ClusterWithKnownMembers,
+};
+
+const MAX_MESSAGE_CHARS: usize = 1024;
+
+/// Returns `None` once the target is reached and nothing is left to remember.
+pub(in crate::plan) fn record_progress(
+    cluster: &ClusterWithKnownMembers<'_>,
+    target: &Target<'_>,
+    now: Timestamp,
+) -> Option<MembershipChange> {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let recorded = observed.status.membership_change.as_ref();
+    let times = cluster.voters().filter_map(|it| downtime::replacement_time(cluster, it, now));
+    let replace_at = times.min().filter(|_| observed.status.reports_quorum());
+    // The place of a voter that is down is not final.
+    let is_unfinished = recorded.is_some() && cluster.gate.unhealthy_voters().next().is_some();
+    if target.is_reached(cluster) && replace_at.is_none() && !is_unfinished {
+        return None;
+    }
+    let listed = observed.status.members.iter().filter(|it| !it.learner && it.endpoints.is_empty());
+    let before = recorded.map_or_else(|| listed.map(|_| 1).sum(), |it| it.voters);
+    Some(MembershipChange {
+        voters: before.max(cluster.voter_count()).min(desired.size),
+        tolerance: target.spread.goal,
+        misplaced_volumes: target.spread.misplaced_volumes(),
+        unscheduled: unscheduled_member(cluster, target, now),
+        replace_at: replace_at.map(|it| Time(truncate_to_seconds(it))),
+    })
+}
+
+fn unscheduled_member(
+    cluster: &ClusterWithKnownMembers<'_>,
+    target: &Target<'_>,
+    now: Timestamp,
+) -> Option<UnscheduledMember> {
+    let new = cluster.learners().find_map(|(ordinal, _)| {
+        let message = abbreviate(
+            &learner::why_learner_has_no_room(cluster, ordinal, now)?,
+            MAX_MESSAGE_CHARS,
+        );
+        Some(UnscheduledMember { name: cluster.desired.identity.member_name(ordinal), message })
+    });
+    let is_still_wanted = cluster
+        .recorded_unscheduled_ordinal()
+        .is_some_and(|it| !cluster.members.contains_key(&it) && target.needs_member(cluster, it));
+    new.or_else(|| cluster.recorded_unscheduled_member().filter(|_| is_still_wanted).cloned())
+}

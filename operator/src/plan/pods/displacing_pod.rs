@@ -1,0 +1,51 @@
+//! Finds a pod that is no voter and may have taken a voter's node while that voter's pod was recreated.
+//!
+//! A pod that is newer than the voter's is above suspicion, because the scheduler offered its node to the voter first.
+//! Recreating a suspect therefore happens at most once for each pod of the voter.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::restart::action_to_restart_pod;
+use crate::{
+    observe::{Observed, PodView, VolumeReachability},
+    plan::{Action, ClusterWithKnownMembers, RestartReason},
+};
+
+/// Longer than the scheduler's back-off, so that it tries the voter's pod as soon as the node is free.
+const SCHEDULER_BACKOFF_PERIOD: SignedDuration = SignedDuration::from_secs(15);
+
+/// Returns a voter without a node that may need the node of the pod `ordinal`.
+pub(in crate::plan) fn voter_that_may_need_node_of(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+) -> Option<u32> {
+    let observed = cluster.observed;
+    let holder = observed.pods.get(&ordinal).filter(|it| it.node.is_some())?;
+    let mut voters = cluster.voters().filter(|(voter, member)| {
+        let claim = observed.claims.get(voter);
+        observed.status_response_by_member_id(member.id).is_none()
+            && claim.is_some_and(|it| !it.terminating && it.home != VolumeReachability::Gone)
+    });
+    let came_later = |pod: &PodView| pod.node.is_none() && holder.created <= pod.created;
+    voters.find(|(voter, _)| observed.pods.get(voter).is_none_or(came_later)).map(|it| it.0)
+}
+
+/// Restarts a suspect. Also works without quorum, which the displaced voter may be needed for.
+pub(in crate::plan) fn restart_pod_on_node_of_voter(
+    observed: &Observed,
+    is_voter: impl Fn(u32) -> bool,
+    now: Timestamp,
+) -> Option<Action> {
+    let (voters, others): (Vec<_>, Vec<_>) = observed.pods.iter().partition(|it| is_voter(*it.0));
+    let has_waited = |pod: &PodView| {
+        pod.created.is_some_and(|it| now.duration_since(it) >= SCHEDULER_BACKOFF_PERIOD)
+    };
+    let (_, displaced) = voters.iter().find(|(_, pod)| {
+        pod.is_blocked_by_anti_affinity() || pod.lacks_resources() && has_waited(pod)
+    })?;
+    let (ordinal, _) = others.into_iter().find(|(ordinal, pod)| {
+        let is_older = pod.node.is_some() && pod.created <= displaced.created;
+        is_older && !pod.terminating && observed.is_pvc_intact(**ordinal)
+    })?;
+    action_to_restart_pod(observed, *ordinal, RestartReason::Displacing)
+}

@@ -1,0 +1,71 @@
+//! Gives the members a higher quota while a `NOSPACE` alarm blocks writes.
+//!
+//! Invariants: of the edits that wait for a maintenance window, only the quota is released. Members restart one at a
+//! time, but do not wait for one that is absent anyway, because writes are already down.
+
+use crate::{
+    observe::Observed,
+    plan::{
+        ClusterWithKnownMembers, RestartReason, Waiting,
+        membership::{deleted_claim::would_pod_deletion_lose_data, steps},
+        outcome::PlannerRuleOutcome,
+        pods::{restart, rollout, template},
+    },
+    resources::kept_template::has_quota_repair,
+    validate::Desired,
+};
+
+/// Returns the quota for the configuration files of a kept pod template. The template records it first, which makes the
+/// running pods differ from the template until they have restarted.
+pub(in crate::plan) fn released_quota(desired: &Desired, observed: &Observed) -> Option<i64> {
+    let quota = desired.options.effective_quota_bytes();
+    has_quota_repair(observed.stateful_set.as_ref()?.template.as_ref()?, quota).then_some(quota)
+}
+
+/// Restarts the next voter whose new pod may have a higher quota. The leader goes last.
+pub(super) fn restart_member_for_higher_quota(
+    cluster: &ClusterWithKnownMembers<'_>,
+    absent: &[u64],
+) -> PlannerRuleOutcome {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    // Otherwise the ordinary rollout does the work.
+    let is_urgent = !absent.is_empty()
+        || cluster.is_change_in_progress()
+        || released_quota(desired, observed).is_some();
+    if !observed.has_nospace_alarm() || !is_urgent {
+        return PlannerRuleOutcome::Settled;
+    }
+    let voters = cluster.voters().filter(|it| !absent.contains(&it.1.id));
+    let pending = voters.filter(|it| may_get_higher_quota(desired, observed, it.0));
+    let next = pending.max_by_key(|(ordinal, it)| (Some(it.id) != observed.leader(), *ordinal));
+    let Some((ordinal, member)) = next else { return PlannerRuleOutcome::Settled };
+    if let Some(why) = rollout::describe_wait_before_disruption(cluster, absent) {
+        let next = desired.identity.member_name(ordinal);
+        let (change, done, total) = (None, 0, cluster.gate.voter_count());
+        return PlannerRuleOutcome::Wait(Waiting::Rollout {
+            change,
+            done,
+            total,
+            next,
+            asked: true,
+            why,
+        });
+    }
+    let leads = observed.leader() == Some(member.id);
+    let transfer = leads.then(|| steps::leadership_transfer_action(cluster, ordinal, member.id));
+    let restart = || restart::action_to_restart_pod(observed, ordinal, RestartReason::DatabaseFull);
+    transfer.flatten().or_else(restart).into()
+}
+
+fn may_get_higher_quota(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+    // etcd 3.5 does not report its quota.
+    let reported = observed.databases.get(&ordinal).map_or(0, |it| it.quota);
+    let image = observed.stateful_set.as_ref().and_then(|it| it.image.as_ref());
+    let is_outdated = observed.pods.get(&ordinal).is_some_and(|pod| {
+        // A version change has checks of its own.
+        template::differs_from_stateful_set_template(observed, pod) && pod.image.as_ref() == image
+    });
+    is_outdated
+        && reported < desired.options.effective_quota_bytes()
+        && !would_pod_deletion_lose_data(desired, observed, ordinal)
+}

@@ -1,0 +1,56 @@
+//! Computes `status.membershipChange` and `status.plannedRestart`.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::{
+    api::{MembershipChange, PlannedRestart},
+    execute::ActionOutcome,
+    k8s::time::truncate_to_seconds,
+    observe::Observed,
+    plan::{Action, Plan, RestartReason, Waiting},
+    validate::Desired,
+};
+
+/// Covers the old pod's grace period and the new pod's start.
+const RESTART_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
+
+/// A change outlasts an outage, but not a stop or a restore.
+pub(super) fn membership_change(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<MembershipChange> {
+    if observed.membership.members().is_some() {
+        return plan.membership_change.clone();
+    }
+    let goes_on = desired.size > 0 && !matches!(plan.waiting, Some(Waiting::Restoring { .. }));
+    observed.status.membership_change.clone().filter(|_| goes_on)
+}
+
+/// Returns the restart of a healthy member, from its pod's deletion until it is back, has failed or is late.
+pub(super) fn planned_restart(
+    desired: &Desired,
+    observed: &Observed,
+    outcome: &ActionOutcome,
+    now: Timestamp,
+) -> Option<PlannedRestart> {
+    use RestartReason::{Outdated, Requested};
+    if let ActionOutcome::Done(Action::RestartPod { ordinal, uid, why: Outdated | Requested }) =
+        outcome
+        && observed.is_member_ready_and_responding(*ordinal)
+    {
+        let deadline = now.checked_add(RESTART_TIMEOUT).ok().map(truncate_to_seconds).map(Time);
+        let member = desired.identity.member_name(*ordinal);
+        return Some(PlannedRestart { member, pod: uid.clone(), deadline });
+    }
+    let restart = observed.status.planned_restart.as_ref()?;
+    let ordinal = desired.identity.ordinal_of_name(&restart.member)?;
+    let new_pod = observed.pods.get(&ordinal).filter(|it| it.uid != restart.pod);
+    let is_over = new_pod.is_some_and(|pod| {
+        let is_back = observed.is_member_ready_and_responding(ordinal)
+            && observed.membership.is_quorum_confirmed();
+        is_back || pod.last_exit.is_some() || pod.has_start_problem()
+    });
+    (!is_over && now < restart.deadline.as_ref()?.0).then(|| restart.clone())
+}
