@@ -23,9 +23,10 @@ spec:
       - maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
         whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor # a dead node must not count as an empty zone
         labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}
     affinity:
-      podAntiAffinity: # replacing a volume adds a spare member, which needs a fourth node
+      podAntiAffinity: # replacing a member or volume needs a fourth node
         requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
             labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}

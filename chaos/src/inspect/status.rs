@@ -142,8 +142,8 @@ fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {
 /// Reads `spec.replaceMemberAfter`. An invalid value leaves the last valid one in effect, which is at least a minute.
 fn replacement_delay(spec: &Value) -> Option<std::time::Duration> {
     let text = spec["replaceMemberAfter"].as_str().unwrap_or("30m");
-    let delay = text.parse::<jiff::SignedDuration>().unwrap_or(jiff::SignedDuration::from_mins(1));
-    (!text.eq_ignore_ascii_case("never")).then(|| delay.unsigned_abs())
+    let delay = operator::api::parse_replace_member_after(text);
+    delay.unwrap_or(Some(jiff::SignedDuration::from_mins(1))).map(|it| it.unsigned_abs())
 }
 
 #[cfg(test)]

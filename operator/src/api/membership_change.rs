@@ -13,7 +13,10 @@ const MIN_REPLACE_MEMBER_AFTER: SignedDuration = SignedDuration::from_mins(1);
 const MAX_REPLACE_MEMBER_AFTER: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// Parses `spec.replaceMemberAfter`. Returns `None` for `Never`.
-pub(super) fn parse_replace_member_after(text: &str) -> Result<Option<SignedDuration>, String> {
+///
+/// # Errors
+/// If `text` is no duration within the limits.
+pub fn parse_replace_member_after(text: &str) -> Result<Option<SignedDuration>, String> {
     if text.trim().eq_ignore_ascii_case("never") {
         return Ok(None);
     }

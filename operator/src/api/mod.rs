@@ -80,7 +80,7 @@ pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{Maintenance, MaintenanceWindow};
 pub use membership_change::{
     DEFAULT_REPLACE_MEMBER_AFTER, FailureTolerance, MembershipChange, PlannedRestart,
-    UnscheduledMember,
+    UnscheduledMember, parse_replace_member_after,
 };
 pub use network_policy::NetworkPolicyOptions;
 pub use next_step::{Need, NextStep, StepAction, StepLoss};

@@ -9,7 +9,6 @@
 //! - All other updates use the observed `resourceVersion` as a precondition. Otherwise a stale cache would repeat the
 //!   write in a hot loop.
 
-mod add_learner;
 mod apply;
 mod backup;
 mod claim_ownership;
@@ -17,6 +16,7 @@ mod compare_data;
 mod create;
 mod drain;
 mod manual_edits;
+mod other_voter;
 mod outcome;
 mod preconditions;
 mod restart;
@@ -162,7 +162,7 @@ impl Executor<'_> {
             return Ok(Err(why));
         }
         let result = self.send_action_to_member(&member, action).await;
-        Ok(self.retry_add_on_another_voter(action, result, observed).await)
+        Ok(self.retry_on_another_voter(action, result, observed).await)
     }
 
     /// Checks the preconditions of `action`. If they hold and `action` stops a member, also drains that member: takes

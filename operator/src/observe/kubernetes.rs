@@ -15,7 +15,7 @@ use super::{
     live_claims::refresh_possibly_stale_pvcs,
     predecessor::observe_objects_of_predecessor,
     retained_claims::claims_of_last_members,
-    volume_topology::{is_backup_volume_elsewhere, verify_volume_retention},
+    volume_topology::{is_backup_volume_elsewhere, observe_volume_access, verify_volume_retention},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections, TlsStatus, version::EtcdVersion},
@@ -123,6 +123,9 @@ impl KubernetesObserver<'_> {
         observe_volume_reachability(kube, observed).await;
         observed.is_backup_volume_elsewhere =
             is_backup_volume_elsewhere(kube, &identity.namespace, observed).await == Some(true);
+        if observed.stateful_set_replicas() > 0 {
+            observe_volume_access(kube, observed).await;
+        }
         verify_volume_retention(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
         Ok(is_admitted)

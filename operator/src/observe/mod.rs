@@ -184,6 +184,9 @@ pub struct Observed {
     pub restore: Option<RestoreView>,
     /// Whether no node can mount both the volume of member 0 and the volume with the backup to restore in place.
     pub is_backup_volume_elsewhere: bool,
+    /// Whether the operator may not retain PersistentVolumes, or no provisioner replaces them. Only observed while a
+    /// member is down.
+    pub are_volumes_managed_by_hand: bool,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
     pub restore_request: Option<InPlaceRestoreRequest>,
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
@@ -266,6 +269,8 @@ pub struct PodView {
     pub last_exit: Option<ContainerExit>,
     /// The template hash that the operator recorded in the pod.
     pub template: Option<String>,
+    /// The storage quota that the pod's template was rendered for. `None` for a pod of an earlier operator release.
+    pub quota: Option<i64>,
     /// The etcd image in the pod's spec.
     pub image: Option<String>,
     /// Version of the operator's pod template format that the pod was created with.
@@ -306,6 +311,10 @@ impl PodView {
     /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
     pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
         self.not_running_reason.as_deref().is_some_and(is_repelled_by_other_pods)
+    }
+
+    pub(crate) fn is_unschedulable_due_to_anti_affinity(&self) -> bool {
+        self.not_running_reason.as_ref().is_some_and(|it| it.contains("anti-affinity"))
     }
 
     /// Whether Kubernetes reports more than a normal step of the pod's start.

@@ -30,7 +30,7 @@ use crate::{
             PVC_MEMBER_IDENTITY_ANNOTATION, read_origin,
         },
         pod::{
-            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, IN_CLIENT_SERVICE_LABEL,
+            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, IN_CLIENT_SERVICE_LABEL, QUOTA_ANNOTATION,
             TEMPLATE_HASH_ANNOTATION, TRIGGER_KUBELET_RETRY_ANNOTATION,
         },
         rendering,
@@ -86,6 +86,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         restarts: container.map_or(0, |it| u32::try_from(it.restart_count).unwrap_or(0)),
         last_exit: container.and_then(last_exit),
         template: pod.annotations().get(TEMPLATE_HASH_ANNOTATION).cloned(),
+        quota: pod.annotations().get(QUOTA_ANNOTATION).and_then(|it| it.parse().ok()),
         image: etcd_image(pod.spec.as_ref()),
         rendering: rendering::rendering_version_from_annotations(pod.metadata.annotations.as_ref()),
         tls: pod.annotations().get(tls::TLS_MODE_ANNOTATION).map(|it| tls::parse_tls_mode(it)),

@@ -37,7 +37,7 @@ pub(crate) async fn observe_volume_reachability(kube: &Client, observed: &mut Ob
         if !claim.has_persistent_volume()
             && observed.pods.get(ordinal).is_some_and(PodView::is_unschedulable)
             && let Some(node) = &claim.selected_node
-            && let Ok(None) = nodes.get_metadata_opt(node).await
+            && let Ok(None) = find_by_name(&nodes, node).await
         {
             claim.home = VolumeReachability::Gone;
         }
@@ -91,6 +91,20 @@ pub(super) async fn verify_volume_retention(kube: &Client, observed: &mut Observ
     }
 }
 
+/// Finds out whether the operator can replace a member that is down. It must retain that member's volume, and its spare
+/// pod would use up a volume that was made by hand.
+pub(super) async fn observe_volume_access(kube: &Client, observed: &mut Observed) {
+    let is_down = |ordinal| observed.pods.get(ordinal).is_none_or(|it| !it.is_served);
+    let mut claims = observed.claims.iter().filter(|(at, it)| it.data_of.is_some() && is_down(at));
+    let Some(name) = claims.find_map(|(_, it)| it.volume.as_ref()) else { return };
+    let found = find_by_name(&Api::<PersistentVolume>::all(kube.clone()), name).await;
+    observed.are_volumes_managed_by_hand = match found {
+        Ok(volume) => volume
+            .is_some_and(|it| !it.annotations().contains_key("pv.kubernetes.io/provisioned-by")),
+        Err(error) => matches!(error, kube::Error::Api(it) if it.code == 403),
+    };
+}
+
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
 pub(crate) async fn lookup_volume_reachability(kube: &Client, volume: &str) -> VolumeReachability {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
@@ -123,9 +137,12 @@ pub(super) async fn is_backup_volume_elsewhere(
     namespace: &str,
     observed: &Observed,
 ) -> Option<bool> {
-    let source = observed.restore.as_ref()?.source.as_ref().ok()?;
+    let restore = observed.restore.as_ref();
+    let restore = restore.filter(|it| it.pod.as_ref().is_none_or(|pod| pod.node.is_none()))?;
+    let source = restore.source.as_ref().ok()?;
     let store = source.store.volume.as_ref().filter(|_| observed.stateful_set_replicas() == 0)?;
-    let own = observed.claims.get(&0).filter(|it| it.data_of.is_some() && !it.terminating)?;
+    let own =
+        observed.claims.get(&0).filter(|it| it.bound && it.data_of.is_some() && !it.terminating)?;
     let claims = Api::<PersistentVolumeClaim>::namespaced(kube.clone(), namespace);
     let backup = find_by_name(&claims, &store.claim_name).await.ok()??.spec?.volume_name?;
     let volumes = Api::<PersistentVolume>::all(kube.clone());

@@ -410,7 +410,7 @@ impl Action {
                 f,
                 "annotate the pod of member {member} to make the kubelet retry mounting its volume"
             ),
-            Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
+            Self::DeleteClaim { .. } => write!(f, "delete the PVC of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,
                 "keep volume {volume} of member {member} even if its PVC is deleted. It may hold \

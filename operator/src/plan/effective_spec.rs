@@ -70,9 +70,8 @@ pub(crate) fn choose_effective_spec(
             || is_waiting_for_pre_upgrade_backup(desired, observed, running.version)
             || external_members::is_any_external_member_on_other_minor(desired, observed)
     });
-    // An in-place restore stops all members, but does not release the edits that wait.
-    let is_applied = observed.stateful_set_replicas() > 0
-        || observed.stateful_set.is_some() && observed.status.cluster_id.is_some();
+    let is_applied =
+        observed.stateful_set_replicas() > 0 || is_stopped_for_restore(desired, observed);
     // If all pods match the spec, no edit is pending. The template may still hold an edit that the user has reverted.
     let is_outdated = |hash: &Option<String>| hash.as_ref() != Some(&desired.template_hash);
     let has_pending_edit = if observed.pods.is_empty() {
@@ -162,6 +161,15 @@ fn has_image_pull_error(observed: &Observed, image: &String) -> bool {
 fn cannot_pull_image(pod: &PodView) -> bool {
     let problem = pod.not_running_reason.as_deref().unwrap_or_default();
     problem.starts_with("ImagePullBackOff") || problem.starts_with("ErrImagePull")
+}
+
+/// Whether an in-place restore has stopped the members, and can do without the edits that wait.
+fn is_stopped_for_restore(desired: &Desired, observed: &Observed) -> bool {
+    let running = own_member_versions_from_status(desired, observed).into_iter().max();
+    observed.stateful_set.is_some()
+        && observed.status.cluster_id.is_some()
+        && observed.restore.is_some()
+        && running.is_some_and(|it| !is_upgrade_required_for_restore(desired, observed, it))
 }
 
 /// Whether a requested in-place restore needs an etcd upgrade, because the version `running` cannot restore at all or

@@ -21,7 +21,7 @@ use crate::{
         MAINTENANCE_ANNOTATION, RECOVER_QUORUM_ANNOTATION, REMOVE_MEMBERS_ANNOTATION,
         RESTORE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
     },
-    observe::{AgentState, DeletedClusterWithRetainedPvcs, Observed, VolumeReachability},
+    observe::{AgentState, DeletedClusterWithRetainedPvcs, Observed, PodView, VolumeReachability},
     validate::{Desired, patch_for_dropped_settings},
 };
 
@@ -147,12 +147,27 @@ pub(super) fn step_to_replace_down_voter(
     let (ordinal, _) = cluster.voters().find(|voter| {
         let since = downtime::replaceable_since(cluster, *voter, now);
         since.is_some_and(|it| now.duration_since(it) >= DEFAULT_REPLACE_MEMBER_AFTER)
-            && downtime::replacement_time(cluster, *voter, now).is_none()
-            && cluster.observed.is_pvc_intact(voter.0)
+            && downtime::replacement_time(cluster, *voter, now)
+                .is_none_or(|it| it < now && may_pod_repel_its_successor(cluster, voter.0))
     })?;
     let identity = &cluster.desired.identity;
     let goal = format!("replace {}, if it will not return", identity.member_name(ordinal));
-    Some(NextStep::new(goal, OneCopy, [StepAction::delete("pvc", identity.pvc_name(ordinal))]))
+    let observed = cluster.observed;
+    let claim = observed
+        .is_pvc_intact(ordinal)
+        .then(|| StepAction::delete("pvc", identity.pvc_name(ordinal)));
+    // A pod that is only cut off would hold its PVC forever.
+    let pod = observed.pods.get(&ordinal).filter(|it| it.node.is_some() && !it.terminating);
+    let pod = pod.map(|_| StepAction::delete("pod", identity.member_name(ordinal)));
+    let actions: Vec<_> = claim.into_iter().chain(pod).collect();
+    (!actions.is_empty()).then(|| NextStep::new(goal, OneCopy, actions))
+}
+
+/// The scheduler counts a pod on a dead node until the pod is gone, so the spare cannot show that there is room.
+fn may_pod_repel_its_successor(cluster: &ClusterWithKnownMembers<'_>, ordinal: u32) -> bool {
+    let pods = &cluster.observed.pods;
+    pods.get(&ordinal).is_some_and(|it| it.terminating)
+        && pods.values().any(PodView::is_unschedulable_due_to_anti_affinity)
 }
 
 fn steps_for_missing_login() -> Vec<NextStep> {
@@ -204,9 +219,8 @@ fn steps_for_unmountable_seed_volumes(desired: &Desired, observed: &Observed) ->
     let stuck = observed.seeds.iter().find(|(ordinal, seed)| {
         let claim = observed.claims.get(ordinal).filter(|it| it.bound && !it.terminating);
         // An empty volume may tie the pod to a node that another member has taken since.
-        let is_displaced =
-            seed.pod.not_running_reason.as_ref().is_some_and(|it| it.contains("anti-affinity"))
-                && claim.is_some_and(|it| it.data_of.is_none() && it.restored.is_none());
+        let is_displaced = seed.pod.is_unschedulable_due_to_anti_affinity()
+            && claim.is_some_and(|it| it.data_of.is_none() && it.restored.is_none());
         let is_stuck = is_displaced || is_volume_unmountable(&seed.pod, claim);
         claim.is_some() && !seed.pod.terminating && is_stuck
     });

@@ -31,6 +31,9 @@ pub(crate) const ETCD_CONTAINER: &str = "etcd";
 /// The pod annotation with the hash of the template and settings that the pod was created from.
 pub(crate) const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
+/// The pod annotation with the storage quota that the pod's template was rendered for. etcd 3.5 does not report it.
+pub(crate) const QUOTA_ANNOTATION: &str = "etcd.etcd.io/quota-bytes";
+
 /// The annotation that the operator sets on a pod that does not start although its PVC is bound. The update makes the
 /// kubelet retry starting the pod.
 pub(crate) const TRIGGER_KUBELET_RETRY_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
@@ -142,7 +145,8 @@ pub(super) fn template_for_members_and_seeds(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
     let version = POD_TEMPLATE_RENDERER_VERSION.to_string();
     let rendering = (POD_TEMPLATE_CODE_VERSION_ANNOTATION.to_owned(), version);
-    let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
+    let quota = (QUOTA_ANNOTATION.to_owned(), desired.options.effective_quota_bytes().to_string());
+    let mut template = pod_template_with_annotations(desired, [hash, rendering, quota].into());
     template["metadata"]["labels"][IN_CLIENT_SERVICE_LABEL] = json!("true");
     add_linux_node_selector(&mut template["spec"]["nodeSelector"]);
     add_default_anti_affinity(&mut template["spec"]["affinity"], desired);

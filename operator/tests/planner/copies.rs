@@ -357,7 +357,7 @@ fn volumes_left_by_a_recovery_are_retained() {
     for claim in observed.claims.values_mut() {
         claim.kept = Some(operator::observe::DroppedMemberDataRetention::Volume);
     }
-    assert!(audited_plan_summary(&desired, &observed).contains("delete the volume of member 1"));
+    assert!(audited_plan_summary(&desired, &observed).contains("delete the PVC of member 1"));
     for claim in observed.claims.values_mut() {
         claim.kept = Some(operator::observe::DroppedMemberDataRetention::Claim);
     }

@@ -265,7 +265,7 @@ fn the_volume_of_a_removed_member_goes_once_its_pod_does() {
          demo-0 leader
          pod 1 terminating
          claim 1",
-        "1 pods, 1 configs, delete the volume of member 1",
+        "1 pods, 1 configs, delete the PVC of member 1",
     );
 }
 

@@ -1,7 +1,7 @@
 //! The operator's own changes keep the members spread, need room, and spare the intact copies of the data.
 
 use jiff::SignedDuration;
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
 use operator::{
     api::{EtcdClusterStatus, FailureTolerance, Maintenance, MembershipChange},
     execute::ActionOutcome,
@@ -174,9 +174,26 @@ fn a_voter_that_stays_down_is_replaced_once_a_successor_has_room() {
         cluster =
             read(&THREE.replace("demo-1 voter", &format!("demo-1 voter down silent {seconds}s")));
         cluster.1.status.conditions = conditions;
+        cluster.1.pods.get_mut(&1).expect("a pod").created = Some(earlier);
+        let replace_at = Some(Time(NOW + SignedDuration::from_secs(1800 - i64::from(seconds))));
+        cluster.1.status.membership_change =
+            Some(MembershipChange { replace_at, ..MembershipChange::default() });
         cluster
     };
+    let mut just_unfenced = down_for(7200);
+    just_unfenced.1.status.membership_change = None;
+    assert_step(&just_unfenced, "3 pods, 3 configs, nothing to do");
     assert_step(&down_for(1799), "3 pods, 3 configs, nothing to do");
+    let mut returning = down_for(1800);
+    returning.1.pods.get_mut(&1).expect("a pod").created = Some(NOW);
+    assert_step(&returning, "3 pods, 3 configs, nothing to do");
+    let (mut forbidden, mut many_kept) = (down_for(1800), down_for(1800));
+    forbidden.1.are_volumes_managed_by_hand = true;
+    many_kept.1.status.kept_volumes = (0..10).map(|it| format!("pv-{it}")).collect();
+    for cannot_retain in [forbidden, many_kept] {
+        assert_step(&cannot_retain, "3 pods, 3 configs, nothing to do");
+        assert!(status(&cannot_retain).next_steps[0].goal.starts_with("replace demo-1"));
+    }
     let mut cluster = down_for(1800);
     assert_step(&cluster, "4 pods, 3 configs, nothing to do");
 

@@ -254,7 +254,7 @@ fn the_volume_of_a_removed_member_goes_then_a_learner_takes_its_place() {
          pod 1
          claim 1
          demo-2 voter",
-        "3 pods, 2 configs, delete the volume of member 1",
+        "3 pods, 2 configs, delete the PVC of member 1",
     );
     check(
         "want 3 on 3.5.21 bootstrapped
@@ -285,7 +285,7 @@ fn a_volume_that_nobody_has_used_yet_waits_for_its_member() {
     claim.created = Some(NOW - SignedDuration::from_mins(1));
     assert_eq!(
         plan_at(&observed),
-        "3 pods, 2 configs, delete the volume of member 1",
+        "3 pods, 2 configs, delete the PVC of member 1",
         "an earlier member may have used it"
     );
 }

@@ -356,12 +356,14 @@ prefixes:
       storage: {storageClassName: standard}
       maintenance: null
       podTemplate: {affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}}}
-    lines: [wait 15s, "patch the spec with {storage: {storageClassName: fast}}", wait 5s]
-  - reaches: Misplaced
-    spec: {size: 3, storage: {size: 2Gi}, maintenance: null}
-    lines: [wait 15s, cordon the node of a follower for 90s, "patch the spec with {storage: {size: 1Gi}}", wait 1m]
+    lines: [wait 15s, "patch the spec with {storage: {storageClassName: fast}}", wait 30s]
+  - reaches: NoRoom
+    spec:
+      size: 3
+      podTemplate: {affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: etcd, app.kubernetes.io/instance: demo}}}]}}}
+    lines: [wait 15s, "patch the spec with {size: 5}", wait 30s]
   # The random operations then overlap with the replacement.
-  - reaches: replace outdated volumes
+  - reaches: VolumeReplacement
     spec: {size: 3, storage: {size: 2Gi}, maintenance: null}
     lines: [wait 15s, "patch the spec with {storage: {size: 1Gi}}", wait 5s]
   - reaches: update the volume claim template

@@ -195,7 +195,8 @@ fn a_silent_member_costs_few_writes() {
         stage.until_ready(3).await;
         let follower = stage.member("Follower").await;
         stage.sim.world.net().pause(stage.pod(&follower));
-        sleep(Duration::from_secs(60)).await;
+        // After a minute, the status records when the member will be replaced.
+        sleep(Duration::from_secs(75)).await;
         let version = stage.clusters().get("demo").await.unwrap().resource_version();
         sleep(Duration::from_secs(120)).await;
         let status = stage.status("demo").await;

@@ -28,7 +28,8 @@
   size: 3
   given: wait 70s
   lines: expect 3 members within 300ms
-- fault: make the leader mark a follower as inactive
+# The operator would ask a follower that is not marked.
+- fault: make the leader mark 2 followers as inactive
   size: 3
   lines: scale to 4; expect 4 members within 30s
 # A restart ends a pause, which makes the run undecided.

@@ -3,7 +3,7 @@
 use super::data_loss::is_running_from_current_pvc;
 use crate::{
     api::MemberStatus,
-    observe::{ClaimView, Observed, PodView, parse_member_id},
+    observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, parse_member_id},
     validate::Desired,
 };
 
@@ -20,7 +20,21 @@ pub(in crate::plan) fn would_pod_deletion_lose_data(
         |id: &str| known.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == id));
     let records = observed.status.members.iter();
     let mut records = records.filter(|it| it.name == member && is_member(&it.id));
-    is_claim_deleted(observed, ordinal, records.next())
+    !has_retained_data_of_former_member(observed, ordinal)
+        && is_claim_deleted(observed, ordinal, records.next())
+}
+
+/// A member that is removed while it is cut off keeps running, on a volume that the operator has retained.
+fn has_retained_data_of_former_member(observed: &Observed, ordinal: u32) -> bool {
+    let claim = observed
+        .claims
+        .get(&ordinal)
+        .filter(|it| it.kept == Some(DroppedMemberDataRetention::Volume));
+    let owner = claim.and_then(|it| it.data_of.as_ref());
+    let members = owner.zip(observed.membership.members());
+    members.is_some_and(|(owner, all)| {
+        all.iter().all(|it| Some(it.id) != parse_member_id(&owner.member))
+    })
 }
 
 pub(crate) fn name_of_member_with_deleted_pvc(

@@ -13,6 +13,9 @@ use crate::{
 /// node reboot, so that a rebooting member is not mistaken for a dead one.
 const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
+/// No ResourceQuota counts retained volumes, so a member that keeps failing must not leave them without limit.
+const MAX_KEPT_VOLUMES: usize = 10;
+
 /// Returns when the member stopped responding.
 ///
 /// If the status records no response, the time counts from the pod's creation or from the oldest status condition,
@@ -110,8 +113,31 @@ pub(in crate::plan) fn replacement_time(
     voter: (u32, &Member),
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let kept = cluster.observed.claims.get(&voter.0).and_then(|it| it.kept);
-    let period = cluster.desired.replace_member_after;
-    let period = period.filter(|_| kept != Some(DroppedMemberDataRetention::Claim))?;
-    replaceable_since(cluster, voter, now)?.checked_add(period).ok()
+    let observed = cluster.observed;
+    let may_retain = match observed.claims.get(&voter.0).and_then(|it| it.kept) {
+        Some(kept) => kept == DroppedMemberDataRetention::Volume,
+        None => {
+            !observed.are_volumes_managed_by_hand
+                && observed.status.kept_volumes.len() < MAX_KEPT_VOLUMES
+        }
+    };
+    let period = cluster.desired.replace_member_after.filter(|_| may_retain)?;
+    let due = replaceable_since(cluster, voter, now)?.checked_add(period).ok()?;
+    // The status has no time while a replacement cannot help, so a lifted fence or a corrected edit restarts the timer.
+    let restarted =
+        now.checked_add((period - DEAD_MEMBER_TIMEOUT).max(DEAD_MEMBER_TIMEOUT)).ok()?;
+    let recorded = observed.status.membership_change.as_ref().and_then(|it| it.replace_at.as_ref());
+    Some(due.max(recorded.map_or(restarted, |it| it.0.min(restarted))))
+}
+
+/// Whether the member's pod is just being recreated, as after the return of its node.
+pub(super) fn may_be_returning(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    now: Timestamp,
+) -> bool {
+    match cluster.observed.pods.get(&ordinal) {
+        Some(pod) => pod.created.is_some_and(|it| now.duration_since(it) < DEAD_MEMBER_TIMEOUT),
+        None => !cluster.observed.refused_pods.contains_key(&ordinal),
+    }
 }

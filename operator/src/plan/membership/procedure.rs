@@ -73,8 +73,8 @@ fn replace_down_voter(
             PlannerRuleOutcome::Wait(Waiting::VoterUnhealthy {
                 member: cluster.member_name(leaver.member.id),
                 why: format!(
-                    "{}. The operator replaces it once pod {} shows that there is room for a \
-                     successor. State of that pod: {}",
+                    "{}. The operator replaces it once the spare pod {} starts ({}). If that pod \
+                     stays Pending, add a node or relax the scheduling rules",
                     cluster.why_member_is_unhealthy(leaver.member.id),
                     cluster.desired.identity.member_name(ordinal),
                     cluster.observed.unresponsive_reason(ordinal),

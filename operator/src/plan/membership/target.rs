@@ -17,7 +17,7 @@ use crate::{
     observe::{DroppedMemberDataRetention, VolumeReachability},
     plan::{
         ClusterWithKnownMembers, DataLossEvidence, PreferredPlace, Waiting,
-        pods::maintenance,
+        pods::{fence, maintenance},
         storage::{claim_template, outdated_volumes},
     },
 };
@@ -146,8 +146,12 @@ fn voter_down_for_too_long<'a>(
         downtime::replacement_time(cluster, *voter, now).is_some_and(|it| it <= now)
             && cluster.gate.has_quorum()
             && steps::check_can_remove(cluster, voter.1.id).is_ok()
+            && !downtime::may_be_returning(cluster, voter.0, now)
     };
-    cluster.voters().filter(is_due).last().map(|it| Departure::Down.of(it))
+    let voter = cluster.voters().filter(is_due).last()?;
+    let may_successor_join = fence::why_fence_delays_scaling(cluster).is_none()
+        && steps::why_external_voter_blocks_member_add(cluster).is_none();
+    may_successor_join.then(|| Departure::Down.of(voter))
 }
 
 /// Prefers a voter whose PVC is already gone, and then the highest ordinal, which a scale-down would remove anyway.

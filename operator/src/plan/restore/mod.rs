@@ -99,9 +99,11 @@ fn plan_to_replace_unusable_claim(
 ) -> Option<Plan> {
     let claim = observed.claims.get(&0)?;
     let delete = || Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() };
+    // With immediate binding, the next volume may be no nearer, and the user must still be able to cancel.
+    let may_replace = claim.selected_node.is_some() || observed.status.members.len() >= 3;
     let action = Some(match claim.kept {
         _ if is_unbound_despite_corrected_class(desired, claim) => delete(),
-        _ if !observed.is_backup_volume_elsewhere => return None,
+        _ if !observed.is_backup_volume_elsewhere || !may_replace => return None,
         None => retain_volume(0, claim),
         Some(DroppedMemberDataRetention::Volume) => delete(),
         Some(DroppedMemberDataRetention::Claim) => return None,

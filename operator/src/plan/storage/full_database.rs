@@ -58,8 +58,8 @@ pub(super) fn restart_member_for_higher_quota(
 }
 
 fn may_get_higher_quota(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
-    // etcd 3.5 does not report its quota.
-    let reported = observed.databases.get(&ordinal).map_or(0, |it| it.quota);
+    let reported = observed.databases.get(&ordinal).map(|it| it.quota).filter(|it| *it > 0);
+    let reported = reported.or_else(|| observed.pods.get(&ordinal)?.quota).unwrap_or_default();
     let image = observed.stateful_set.as_ref().and_then(|it| it.image.as_ref());
     let is_outdated = observed.pods.get(&ordinal).is_some_and(|pod| {
         // A version change has checks of its own.

@@ -23,6 +23,7 @@ use chaos::{
     },
     world::Ability,
 };
+use operator::api::FENCED_ANNOTATION;
 
 use super::Invariant;
 
@@ -88,8 +89,16 @@ impl Invariant for KeepsEnoughDataCopies {
         let serving =
             observed.pods.iter().filter(|it| it.ready).filter_map(|it| it.member.as_ref());
         self.answered.extend(serving.map(|it| (it.id, observed.at)));
-        for id in observed.resource.iter().flat_map(|it| it.member_names.keys()) {
-            self.answered.entry(*id).or_insert(observed.at);
+        let Some(resource) = &observed.resource else { return found };
+        let fenced = resource.annotations.get(FENCED_ANNOTATION).map_or("", String::as_str);
+        for (id, name) in &resource.member_names {
+            let answered = self.answered.entry(*id).or_insert(observed.at);
+            // A member that the user keeps stopped is not down.
+            let is_stopped =
+                observed.pods.is_empty() || fenced.split([',', '/']).any(|it| it.trim() == name);
+            if is_stopped {
+                *answered = observed.at;
+            }
         }
         found
     }

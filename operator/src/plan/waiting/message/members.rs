@@ -30,7 +30,10 @@ pub(super) fn quorum_at_risk(step: &str, refusal: &TooFewHealthyVotersError) -> 
 }
 
 pub(super) fn no_room(member: &str, why: &str) -> String {
-    format!("{member} joins the cluster once its pod has a node and a volume. Obstacle: {why}")
+    format!(
+        "{member} cannot join until its pod has a node and a volume: {why}. Add a node, or undo \
+         the edit"
+    )
 }
 
 pub(super) fn moving(member: &str, why: &str) -> String {

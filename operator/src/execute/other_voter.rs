@@ -1,4 +1,4 @@
-//! Retries a rejected member addition on another voter, where etcd can accept it sooner.
+//! Retries a rejected membership change on another voter, where etcd can accept it sooner.
 //!
 //! The member that receives the request accepts it only if its connections to the other voters (to a majority, in
 //! recent releases) are five seconds old (`mayAddMember` in etcd's `server.go`). A new pod connects to its peers as soon
@@ -6,10 +6,10 @@
 //! newest voter passes etcd's check before the leader does.
 //!
 //! The leader may also keep a healthy peer marked as inactive until the next new connection, if a request to the peer's
-//! old address fails late. A third voter then decides.
+//! old address fails late. A third voter then decides, also about a removal.
 //!
-//! Invariant: a voter that the leader has no connection to is never asked. A scale-up thus still stops after a member
-//! that cannot accept connections, which that member would not notice.
+//! Invariant: among three or more voters, one that the leader has no connection to is never asked. A scale-up thus still
+//! stops after a member that cannot accept connections, which that member would not notice.
 
 use std::time::Duration;
 
@@ -30,15 +30,16 @@ const LEADER_METRICS_TIMEOUT: Duration = Duration::from_millis(500);
 const REQUIRED_CONNECTION_AGE: SignedDuration = SignedDuration::from_secs(5);
 
 impl Executor<'_> {
-    /// Sends `action` to another voter if it adds a learner and `first_result` is etcd's "unhealthy cluster".
+    /// Sends `action` to another voter if it adds or removes a member, and `first_result` is etcd's "unhealthy cluster".
     /// Otherwise returns `first_result`.
-    pub(super) async fn retry_add_on_another_voter(
+    pub(super) async fn retry_on_another_voter(
         &self,
         action: &Action,
         first_result: Result<(), ActionDeferralReason>,
         observed: &Observed,
     ) -> Result<(), ActionDeferralReason> {
-        let was_rejected = matches!(action, Action::AddLearner { .. })
+        let is_addition = matches!(action, Action::AddLearner { .. });
+        let was_rejected = (is_addition || matches!(action, Action::RemoveMember { .. }))
             && matches!(
                 first_result,
                 Err(ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster))
@@ -51,6 +52,7 @@ impl Executor<'_> {
         let dial = self.backend.etcd.as_ref();
         let inactive = voters_inactive_at_leader(observed, dial, self.connections);
         let inactive = timeout(LEADER_METRICS_TIMEOUT, inactive).await.ok().flatten();
+        let inactive = inactive.filter(|it| is_addition || !it.is_empty());
         let Some(pod) = inactive.and_then(|it| voter_to_retry_on(observed, &it)) else {
             return first_result;
         };
@@ -74,6 +76,10 @@ fn voter_to_retry_on<'a>(observed: &'a Observed, inactive: &[u64]) -> Option<&'a
     let voter_ids = || members.iter().filter(|member| !member.learner).map(|member| member.id);
     let (pod, report) = match inactive {
         [] => observed.newest_responding_voter()?,
+        // There is no third voter to ask, and two voters tolerate no failure that another member could make worse.
+        [follower] if voter_ids().count() == 2 => {
+            observed.responding_voters().into_iter().find(|it| it.1.member_id == *follower)?
+        }
         _ => observed
             .responding_voters()
             .into_iter()
