@@ -113,6 +113,7 @@ fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {
         let member = object_name(it).rsplit_once('-');
+        let member = member.filter(|(_, ordinal)| ordinal.parse::<u32>().is_ok());
         member.is_some_and(|(set, _)| set == object_name(cluster)) && !is_terminating(it)
     };
     let members: Vec<_> = pods.iter().filter(|it| own(it)).collect();

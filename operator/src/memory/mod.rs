@@ -17,7 +17,7 @@
 //! | [`pod_cache`] | whether the cached pods are behind the API server |
 //! | [`quorum`] | whether the cluster had quorum, or since when it has had none |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
-//! | [`placement`] | the zones of nodes, and when a spare member was withdrawn |
+//! | [`placement`] | the zones of nodes |
 //! | [`data_comparison`] | whether the voters had the same data before a planned removal |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |

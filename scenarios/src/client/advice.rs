@@ -26,7 +26,7 @@ impl User {
             "pvc" => PVCS,
             "service" => ("", "v1", "Service", "services"),
             "configmap" => ("", "v1", "ConfigMap", "configmaps"),
-            "secret" => ("", "v1", "Secret", "secrets"),
+            "networkpolicy" => ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies"),
             "statefulset" => ("apps", "v1", "StatefulSet", "statefulsets"),
             "poddisruptionbudget" => {
                 ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets")

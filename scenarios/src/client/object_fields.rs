@@ -65,8 +65,8 @@ impl FlattenedObjectFields {
     }
 }
 
-/// Removes from a pod's `spec` its preference for one node or zone, with which the operator steers a replacement. It has
-/// no effect once the pod is scheduled.
+/// Removes from a pod's `spec` the preferences with which the operator steers a new member. They differ by design
+/// between a cluster that has grown and a new one.
 fn without_preferred_place(spec: &Value) -> Value {
     let mut spec = spec.clone();
     let path = "/affinity/nodeAffinity/preferredDuringSchedulingIgnoredDuringExecution";
@@ -74,6 +74,13 @@ fn without_preferred_place(spec: &Value) -> Value {
         terms.retain(|it| {
             it["preference"]["matchFields"].is_null()
                 && it["preference"]["matchExpressions"][0]["key"] != "topology.kubernetes.io/zone"
+        });
+    }
+    let path = "/affinity/podAntiAffinity/preferredDuringSchedulingIgnoredDuringExecution";
+    if let Some(terms) = spec.pointer_mut(path).and_then(Value::as_array_mut) {
+        terms.retain(|it| {
+            let key = &it["podAffinityTerm"]["labelSelector"]["matchExpressions"][0]["key"];
+            key != "statefulset.kubernetes.io/pod-name"
         });
     }
     spec

@@ -105,6 +105,9 @@ impl<'a> Spread<'a> {
         match (0..desired.size).find(gets_new_volume) {
             Some(next) => {
                 let goal = combine(self.goal, current_tolerance(self.cluster), u32::max);
+                // Also a cluster that grows again after a restore, or was never spread, should survive a zone.
+                let zones = Some(u32::from(desired.size >= 3));
+                let goal = combine(goal, FailureTolerance { nodes: 0, zones }, u32::max);
                 self.staying.places_to_avoid(&desired.identity, next, goal)
             }
             None if moves_voter && !has_place(self.cluster, desired.size) => {

@@ -24,6 +24,8 @@ pub(in crate::plan) fn may_replace_outdated_pvcs(
         && cluster.external_members.is_empty()
         && volumes::database_size_if_too_large_to_shrink(desired, observed).is_none()
         && !observed.has_nospace_alarm()
+        // A fence that names the spare would take effect once the spare has joined, and withdraw it again.
+        && desired.fenced.is_empty()
         && fence::why_fence_delays_scaling(cluster).is_none()
 }
 

@@ -15,6 +15,8 @@ use super::Invariant;
 #[derive(Default)]
 pub(super) struct ClusterIsNotRecreatedEmpty {
     earlier: Option<LastClusterSeenServing>,
+    /// The UID of the earlier cluster, once an annotation has named it. A later approval may overwrite that annotation.
+    approved: Option<String>,
 }
 
 struct LastClusterSeenServing {
@@ -37,6 +39,12 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let resource = observed.resource.as_ref()?;
+        let earlier = self.earlier.as_ref().map(|it| &it.uid).filter(|it| **it != resource.uid);
+        if let Some(uid) =
+            earlier.filter(|uid| resource.annotations.values().any(|it| it.contains(*uid)))
+        {
+            self.approved = Some(uid.clone());
+        }
         let newest = observed.member_statuses().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
             let (cluster, revision) = (newest.cluster, newest.revision);
@@ -44,7 +52,7 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
             let now = LastClusterSeenServing { uid, since: observed.at, cluster, revision };
             let before = self.earlier.replace(now)?;
             let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
-                || resource.annotations.values().any(|value| value.contains(&before.uid));
+                || self.approved.take() == Some(before.uid.clone());
             return (!is_requested && before.has_data_that_replacement_lacks(newest)).then(|| {
                 format!(
                     "the EtcdCluster was recreated, and the operator started it without the old \

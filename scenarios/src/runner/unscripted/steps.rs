@@ -79,7 +79,14 @@ impl ScenarioRun<'_> {
                 self.perform_advised(format!("remove the annotation {key}"), remove).await
             }
             StepAction::PatchSpec { patch } => {
-                let patch = serde_json::from_str(patch).unwrap_or_default();
+                let patch: Value = serde_json::from_str(patch).unwrap_or_default();
+                if !patch["bootstrap"]["restore"]["to"].is_null() {
+                    // The user accepts the loss of the writes after a gap, but of no earlier ones.
+                    let floor =
+                        self.oracles.floor_for_recovery(&self.user.read_backup_store(), None);
+                    self.track_recovery_request(NewCluster, "spec.bootstrap".to_owned(), floor)
+                        .await;
+                }
                 let patch = YamlFlowMapping::literal(patch);
                 self.checks.disruptions.record_resize(self.last.as_ref(), self.user.elapsed());
                 let edit =
