@@ -137,10 +137,11 @@ fn adopted_objects_get_only_non_disruptive_changes() {
     let set = live.stateful_set.expect("a StatefulSet");
     let size = &desired.storage_size;
     let mut wanted = stateful_set::stateful_set(&desired, 3, size);
-    // This annotation, the labels and the node selector affect only pods that are created later.
+    // These annotations, the labels and the node selector affect only pods that are created later.
     let template = &mut wanted["spec"]["template"]["metadata"]["annotations"];
     let notes = template.as_object_mut().expect("annotations");
     assert!(notes.remove("etcd.etcd.io/rendering").is_some());
+    assert!(notes.remove("etcd.etcd.io/quota-bytes").is_some());
     let labels = wanted["spec"]["template"]["metadata"]["labels"].as_object_mut();
     assert!(labels.expect("labels").remove(resources::pod::IN_CLIENT_SERVICE_LABEL).is_some());
     let labels = wanted["spec"]["template"]["metadata"]["labels"].as_object_mut();

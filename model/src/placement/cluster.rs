@@ -272,7 +272,8 @@ impl Cluster {
 
     /// Returns the states after each possible fault.
     pub(super) fn faults(&self) -> Vec<(String, Self)> {
-        let faults: [(&str, fn(&mut Self, usize)); 4] = [
+        type Inject = fn(&mut Cluster, usize);
+        let faults: [(&str, Inject); 4] = [
             ("is deleted", Self::delete_pod),
             ("loses its PVC", |it, at| {
                 it.slots[at].claim.iter_mut().for_each(|it| it.is_deleted = true)

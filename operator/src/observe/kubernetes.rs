@@ -12,10 +12,8 @@ use kube::{
 
 use super::{
     backups::restores::reject_restore_request_from_before_adoption,
-    live_claims::refresh_possibly_stale_pvcs,
-    predecessor::observe_objects_of_predecessor,
-    retained_claims::claims_of_last_members,
-    volume_topology::{is_backup_volume_elsewhere, observe_volume_access, verify_volume_retention},
+    live_claims::refresh_possibly_stale_pvcs, predecessor::observe_objects_of_predecessor,
+    retained_claims::claims_of_last_members, volume_topology::observe_volumes,
 };
 use crate::{
     api::{EtcdCluster, MemberStatus, PeerConnections, TlsStatus, version::EtcdVersion},
@@ -27,8 +25,8 @@ use crate::{
     observe::{
         ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, ObjectCaches, Observed,
         ObservedBackupState, RestoreRequestResolver, dry_run_pod_and_claim_admission,
-        find_unowned_objects, find_unowned_pods, find_unowned_pods_named, forget_deleted_volumes,
-        members_receiving_snapshot, observe_volume_reachability,
+        find_unowned_objects, find_unowned_pods, find_unowned_pods_named,
+        members_receiving_snapshot,
     },
     resources::{
         backup::agent_pod::restore_pod_name, member_annotation::AUTH_ALREADY_ENABLED_ANNOTATION,
@@ -120,14 +118,7 @@ impl KubernetesObserver<'_> {
             observed.receiving =
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
         }
-        observe_volume_reachability(kube, observed).await;
-        observed.is_backup_volume_elsewhere =
-            is_backup_volume_elsewhere(kube, &identity.namespace, observed).await == Some(true);
-        if observed.stateful_set_replicas() > 0 {
-            observe_volume_access(kube, observed).await;
-        }
-        verify_volume_retention(kube, observed).await;
-        forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
+        observe_volumes(kube, &identity.namespace, observed).await;
         Ok(is_admitted)
     }
 

@@ -108,9 +108,7 @@ pub use unowned::{DeletedClusterWithRetainedPvcs, UnownedObject};
 pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
 pub(crate) use unowned::{find_unowned_objects, find_unowned_pods};
 pub(crate) use views::{is_owned_by, minimum_pvc_size, pvc_capacity, requested_storage_size};
-pub(crate) use volume_topology::{
-    forget_deleted_volumes, lookup_volume_reachability, observe_volume_reachability,
-};
+pub(crate) use volume_topology::lookup_volume_reachability;
 
 /// A snapshot of one cluster's observed state.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -20,9 +20,21 @@ impl ClaimView {
     }
 }
 
+/// Adds to `observed` all that the planner needs to know about PersistentVolumes.
+pub(super) async fn observe_volumes(kube: &Client, namespace: &str, observed: &mut Observed) {
+    observe_volume_reachability(kube, observed).await;
+    observed.is_backup_volume_elsewhere =
+        is_backup_volume_elsewhere(kube, namespace, observed).await == Some(true);
+    if observed.stateful_set_replicas() > 0 {
+        observe_volume_access(kube, observed).await;
+    }
+    verify_volume_retention(kube, observed).await;
+    forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
+}
+
 /// Finds the pods that cannot be scheduled because of their volume, and records in each PVC's view whether any node can
 /// still mount the volume. Makes no API calls in a healthy cluster.
-pub(crate) async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
+async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
     for ordinal in ordinals_of_pvcs_that_block_scheduling(observed) {
         if let Some(claim) = observed.claims.get_mut(&ordinal)
             && claim.home == VolumeReachability::Unknown
@@ -64,7 +76,7 @@ fn is_unschedulable_due_to_volume(node: Option<&str>, problem: Option<&str>) -> 
 }
 
 /// Removes the names of PersistentVolumes that no longer exist from `names`.
-pub(crate) async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
+async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let mut existing = Vec::new();
     for name in names.drain(..) {
@@ -77,7 +89,7 @@ pub(crate) async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String
 
 /// Ignores a terminating PVC's record that its volume is retained, if the volume's reclaim policy says otherwise. The
 /// user may have reset the policy after an abandoned quorum recovery.
-pub(super) async fn verify_volume_retention(kube: &Client, observed: &mut Observed) {
+async fn verify_volume_retention(kube: &Client, observed: &mut Observed) {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     for claim in observed.claims.values_mut().filter(|it| it.terminating) {
         if claim.kept == Some(DroppedMemberDataRetention::Volume)
@@ -93,7 +105,7 @@ pub(super) async fn verify_volume_retention(kube: &Client, observed: &mut Observ
 
 /// Finds out whether the operator can replace a member that is down. It must retain that member's volume, and its spare
 /// pod would use up a volume that was made by hand.
-pub(super) async fn observe_volume_access(kube: &Client, observed: &mut Observed) {
+async fn observe_volume_access(kube: &Client, observed: &mut Observed) {
     let is_down = |ordinal| observed.pods.get(ordinal).is_none_or(|it| !it.is_served);
     let mut claims = observed.claims.iter().filter(|(at, it)| it.data_of.is_some() && is_down(at));
     let Some(name) = claims.find_map(|(_, it)| it.volume.as_ref()) else { return };
@@ -132,7 +144,7 @@ fn node_affinity_terms(volume: PersistentVolume) -> Vec<NodeSelectorTerm> {
 
 /// Whether the backup of a started in-place restore is on a volume that some nodes can mount, but none together with
 /// the volume of member 0. `None` if that does not apply or cannot be read.
-pub(super) async fn is_backup_volume_elsewhere(
+async fn is_backup_volume_elsewhere(
     kube: &Client,
     namespace: &str,
     observed: &Observed,

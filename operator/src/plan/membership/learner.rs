@@ -250,9 +250,7 @@ fn promote_learner_not_yet_serving(
 ) -> PlannerRuleOutcome {
     let is_alone = cluster.external_members.is_empty();
     let keeps_quorum = cluster.gate.check_can_promote_unresponsive_learner().is_ok();
-    // Until the learner has started, a pod on a deleted PVC is its predecessor's.
-    let is_own_pod = member.has_started() || cluster.observed.is_pvc_intact(ordinal);
-    if is_alone && is_own_pod && cluster.is_member_running_and_joined(ordinal) && keeps_quorum {
+    if is_alone && cluster.is_member_running_and_joined(ordinal) && keeps_quorum {
         return PlannerRuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
     let member = cluster.desired.identity.member_name(ordinal);

@@ -1,8 +1,8 @@
 //! Plans defragmentation, and disarms the `NOSPACE` alarm once the databases fit their quota again.
 //!
 //! Invariants: a member serves no requests while it is defragmented, so members go one at a time, and only while all
-//! others are healthy, ready and caught up. A full database does not wait for a member that is absent anyway. The leader goes last, after a leadership transfer. History is never
-//! compacted here, because clients may need it.
+//! others are healthy, ready and caught up. A full database does not wait for a member that is absent anyway. The leader
+//! goes last, after a leadership transfer. History is never compacted here, because clients may need it.
 
 use jiff::Timestamp;
 

@@ -28,15 +28,7 @@ pub(super) fn degraded_condition(
     now: Timestamp,
 ) -> Condition {
     if desired.deleting || is_cluster_stopped(desired, observed) {
-        // The rejected edit may be the one that was meant to start the cluster.
-        if let Some(why) = desired.refused.clone().filter(|_| !desired.deleting) {
-            return condition_from_wait_reason(DEGRADED, true, &Waiting::SpecRefused { why });
-        }
-        let message = match desired.deleting {
-            true => "the cluster is being deleted, so stopped members are not a fault",
-            false => "the cluster is scaled to 0, so stopped members are not a fault",
-        };
-        return new_condition(DEGRADED, false, "UpToDate", message);
+        return degraded_condition_while_stopped(desired);
     }
     if let Some(waiting @ Waiting::Restoring { fault, .. }) = &plan.waiting {
         return condition_from_wait_reason(DEGRADED, *fault, waiting);
@@ -96,6 +88,18 @@ pub(super) fn degraded_condition(
         (_, Some(member)) => restarting_condition(&member),
         _ => new_condition(DEGRADED, false, "Starting", "a new voter does not serve clients yet"),
     }
+}
+
+fn degraded_condition_while_stopped(desired: &Desired) -> Condition {
+    // The rejected edit may be the one that was meant to start the cluster.
+    if let Some(why) = desired.refused.clone().filter(|_| !desired.deleting) {
+        return condition_from_wait_reason(DEGRADED, true, &Waiting::SpecRefused { why });
+    }
+    let message = match desired.deleting {
+        true => "the cluster is being deleted, so stopped members are not a fault",
+        false => "the cluster is scaled to 0, so stopped members are not a fault",
+    };
+    new_condition(DEGRADED, false, "UpToDate", message)
 }
 
 fn restarting_condition(member: &str) -> Condition {
