@@ -8,8 +8,8 @@
 //! The leader may also keep a healthy peer marked as inactive until the next new connection, if a request to the peer's
 //! old address fails late. A third voter then decides, also about a removal.
 //!
-//! Invariant: among three or more voters, one that the leader has no connection to is never asked. A scale-up thus still
-//! stops after a member that cannot accept connections, which that member would not notice.
+//! Invariant: a voter that the leader has no connection to is never asked. A scale-up thus still stops after a member
+//! that cannot accept connections, which that member would not notice.
 
 use std::time::Duration;
 
@@ -76,10 +76,6 @@ fn voter_to_retry_on<'a>(observed: &'a Observed, inactive: &[u64]) -> Option<&'a
     let voter_ids = || members.iter().filter(|member| !member.learner).map(|member| member.id);
     let (pod, report) = match inactive {
         [] => observed.newest_responding_voter()?,
-        // There is no third voter to ask, and two voters tolerate no failure that another member could make worse.
-        [follower] if voter_ids().count() == 2 => {
-            observed.responding_voters().into_iter().find(|it| it.1.member_id == *follower)?
-        }
         _ => observed
             .responding_voters()
             .into_iter()

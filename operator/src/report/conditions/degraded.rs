@@ -48,9 +48,8 @@ pub(super) fn degraded_condition(
     let unhealthy = gate.unhealthy_voters().count().saturating_sub(starting);
     let verb = if unhealthy == 1 { "is" } else { "are" };
     let awaits_new_voter = |waiting: &Waiting| {
-        let awaits_voter =
-            matches!(waiting, Waiting::VoterUnhealthy { .. } | Waiting::QuorumAtRisk { .. });
-        awaits_voter && starting > 0 && unhealthy == 0
+        matches!(waiting, Waiting::VoterUnhealthy { .. } | Waiting::QuorumAtRisk { .. })
+            && (starting > 0 && unhealthy == 0)
     };
     let fault = plan.waiting.as_ref().filter(|it| it.is_fault() && !awaits_new_voter(it));
     let only_unhealthy = fault.is_none_or(Waiting::awaits_pod);
