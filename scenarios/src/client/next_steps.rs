@@ -36,6 +36,10 @@ pub(crate) fn sets_annotation(step: &NextStep, annotation: &str) -> bool {
         .any(|it| matches!(it, StepAction::Annotate { key, .. } if key == annotation))
 }
 
+pub(crate) fn only_improves_spread(step: &NextStep) -> bool {
+    ["MajorityOnOneNode", "MajorityInOneZone"].contains(&step.reason.as_str())
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AdvicePolicy {
     /// How long the simulated user waits before taking a step.
@@ -56,7 +60,8 @@ impl AdvicePolicy {
         let most = if deletes { StepLoss::OneCopy } else { StepLoss::RecentWrites };
         step.actions.iter().all(is_quick)
             && step.loses <= most
-            && (self.approves_maintenance || !sets_annotation(step, MAINTENANCE_ANNOTATION))
+            && (self.approves_maintenance
+                || !sets_annotation(step, MAINTENANCE_ANNOTATION) && !only_improves_spread(step))
     }
 }
 

@@ -43,3 +43,9 @@
   lines: 'patch the spec with {podTemplate: {nodeSelector: {disk: none}}}; wait 5s; expect the cluster converges within 2m'
   verdict: liveness
   says: The user declined
+# The user withdraws a restore only for an obstacle that the manual names.
+- header: 'unscripted; the spec has {backup: {store: {volume: {claimName: backups}}}}'
+  given: 'apply {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: backups}, spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 5Gi}}}}; apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: manual}, spec: {clusterRef: {name: demo}}}; wait 20s; follow all advice after 1s'
+  lines: 'stop the backup store for 1h; set the annotation etcd.etcd.io/restore to "${clusterID}/${backup}"; wait 5s; expect the cluster converges within 8m'
+  verdict: liveness
+  says: The user declined to withdraw the restore

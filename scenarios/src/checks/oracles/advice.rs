@@ -12,10 +12,11 @@ use serde_json::Value;
 
 use super::{
     evidence::{ClusterEvidence, has_completed_backup},
-    state::parse_major_minor,
+    state::{has_quorum, parse_major_minor},
 };
 use crate::{
     checks::room::Room,
+    client::next_steps::only_improves_spread,
     inputs::{INPUT_TABLE, SpecValidity},
 };
 
@@ -40,6 +41,9 @@ fn can_share_cluster(one: &str, other: &str) -> bool {
 
 impl ClusterEvidence<'_> {
     pub(crate) fn find_objection(&self, step: &NextStep) -> Option<Objection> {
+        if only_improves_spread(step) {
+            return Some("the cluster does not need that to recover");
+        }
         let of_loss = (step.loses == StepLoss::AllData).then(|| self.why_not_start_empty(step));
         let mut actions = step.actions.iter();
         of_loss.flatten().or_else(|| actions.find_map(|it| self.objection_to_action(step, it)))
@@ -69,7 +73,7 @@ impl ClusterEvidence<'_> {
                 unless(!self.oracles.has_given_up_on_backups(), "restores keep failing")
             }
             StepAction::RemoveAnnotation { key } if key == RESTORE_ANNOTATION => unless(
-                step.reason != "Restoring" || self.may_restore_fail(),
+                self.may_restore_fail() || self.may_restore_be_blocked(&step.reason),
                 "the backup can be restored",
             ),
             StepAction::PatchSpec { patch } => self.objection_to_patch(step, patch),
@@ -150,7 +154,7 @@ impl ClusterEvidence<'_> {
         let size = self.resource.wanted as usize;
         // A new node would also free a repair that wrongly waits for one.
         let voters = self.observed.newest_voter_ids().map_or(size, |it| it.len());
-        if self.has_quorum() && voters < size.min(room.total()) {
+        if has_quorum(self.observed) && voters < size.min(room.total()) {
             return Some("the nodes have room for another voter");
         }
         let has_old_volume = |pod: &ObservedPod| {
@@ -161,7 +165,7 @@ impl ClusterEvidence<'_> {
         };
         let spare = usize::from(self.observed.pods.iter().any(has_old_volume));
         unless(
-            !self.has_quorum() || room.total() < size + spare,
+            !has_quorum(self.observed) || room.total() < size + spare,
             "the cluster has quorum, and the nodes have room for it",
         )
     }
@@ -193,10 +197,6 @@ impl ClusterEvidence<'_> {
                 unless(!has_backup || self.may_backup_be_unusable(), "a backup has the data")
             }
         }
-    }
-
-    fn has_quorum(&self) -> bool {
-        self.observed.member_statuses().any(|it| it.list.as_ref().is_some_and(|it| it.linearizable))
     }
 
     fn has_intact_majority(&self) -> bool {
@@ -237,6 +237,15 @@ impl ClusterEvidence<'_> {
             false => self.oracles.is_in_place_restore_possible,
         };
         !is_possible || self.may_backup_be_unusable()
+    }
+
+    /// Whether a restore may be unable to start. A rejection is final, so it may stem from an obstacle that has gone.
+    fn may_restore_be_blocked(&self, reason: &str) -> bool {
+        match reason {
+            "Restoring" => false,
+            "RestoreRejected" => self.oracles.was_restore_obstructed,
+            _ => self.oracles.has_obstacle_to_restore(self.observed),
+        }
     }
 
     pub(crate) fn may_backup_be_unusable(&self) -> bool {

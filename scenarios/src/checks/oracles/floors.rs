@@ -71,6 +71,8 @@ impl UnscriptedOracleState {
         let names_backup = floor.is_some() && !value.contains('@');
         let is_promised = value.split_once('@').is_some_and(|it| self.is_promised_time(it.1));
         self.is_in_place_restore_possible = is_recommended || names_backup || is_promised;
+        // The status recommends a restore only for an outage, and rejects it once that has ended.
+        self.was_restore_obstructed = value.contains("/outage-");
     }
 
     /// Records whether the `spec.bootstrap.restore` of the recreated cluster `object` must succeed, and returns its floor.

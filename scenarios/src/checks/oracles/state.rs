@@ -6,7 +6,10 @@ use chaos::{
     Observation, Violation, faults::Fault, observation::ObservedCluster, targeting::FaultDamageKind,
 };
 use jiff::Timestamp;
-use operator::{api::PAUSED_ANNOTATION, cluster::identity::RESTORE_ANNOTATION};
+use operator::{
+    api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
+    cluster::identity::RESTORE_ANNOTATION,
+};
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -20,6 +23,7 @@ use crate::{
         lineage::{DataHistoryId, read_cluster_data_lineage},
     },
     client::{LOST_WRITE_CHECK_INTERVAL, write_ledger::ClientWriteLedger},
+    inputs::INPUT_TABLE,
     scenario::UserAction,
 };
 
@@ -47,6 +51,8 @@ pub(crate) struct UnscriptedOracleState {
     /// Whether the in-place restore requested by the latest `restore` annotation is expected to succeed. True if the
     /// annotation names a backup or a time that the status promised, or if the cluster's status recommended the annotation.
     pub(super) is_in_place_restore_possible: bool,
+    /// Whether a fault or another obstacle has stood in the way of that restore at any time.
+    pub(super) was_restore_obstructed: bool,
     /// Whether `spec.bootstrap.restore` must succeed, because it selects data that is in the backup store.
     pub(crate) is_bootstrap_restore_possible: bool,
     /// The deadline for a pending restore to start. If the cluster's status still reports `RestorePending` at this
@@ -141,6 +147,18 @@ impl UnscriptedOracleState {
         observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)
     }
 
+    /// Whether the safety backup or the start of an in-place restore is impossible, for a cause that the manual names.
+    pub(super) fn has_obstacle_to_restore(&self, observed: &Observation) -> bool {
+        let (spec, annotations) = (&self.object["spec"], &self.object["metadata"]["annotations"]);
+        let backup = &spec["backup"];
+        !INPUT_TABLE.has_simulated_backup_store(spec)
+            || backup["encryption"].is_object() && backup["identitySecretRef"].is_null()
+            || [PAUSED_ANNOTATION, FENCED_ANNOTATION].iter().any(|it| annotations[it].is_string())
+            || !has_quorum(observed)
+            || !observed.external_pods.is_empty()
+            || observed.pods.iter().any(|it| it.volume_going)
+    }
+
     /// Checks one observation of the cluster for lost writes and mishandled requests. `now` is the observation's time.
     pub(crate) fn check_observation(
         &mut self,
@@ -161,6 +179,9 @@ impl UnscriptedOracleState {
         };
         if resource.is_some() && self.object["status"]["clusterID"].is_string() {
             self.restorable_times = restorable_times(&self.object, now).filter(|_| !has_fault);
+        }
+        if resource.is_some_and(|it| it.annotations.contains_key(RESTORE_ANNOTATION)) {
+            self.was_restore_obstructed |= has_fault || self.has_obstacle_to_restore(observed);
         }
         let rejects_restore = self.is_restore_rejected(observed, now);
         let last_write =
@@ -191,6 +212,10 @@ impl UnscriptedOracleState {
         }
         violations
     }
+}
+
+pub(super) fn has_quorum(observed: &Observation) -> bool {
+    observed.member_statuses().any(|it| it.list.as_ref().is_some_and(|it| it.linearizable))
 }
 
 pub(super) fn parse_major_minor(version: &str) -> Option<(u16, u16)> {

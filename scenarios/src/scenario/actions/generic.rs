@@ -159,7 +159,7 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     syntax: "follow urgent advice after <duration>",
     meaning: "like `follow all advice`, but the user never approves routine restarts, which \
-        can wait for the maintenance window",
+        can wait for the maintenance window, and moves no member",
     perform: |user, _, it| Box::pin(async { follow_advice(user, it, false) }),
     ..UNSCRIPTED_ONLY_ACTION_DEFAULTS
 };
