@@ -25,7 +25,7 @@ watchNamespaces: []
 restricted: false
 allowedServiceAccounts: [] # NAME or NAMESPACE/NAME
 allowedIssuers: [] # NAME, KIND/NAME or Issuer/*
-allowedJoinTargets: [] # HOST or *.SUFFIX; a list that is not empty also applies without restricted mode
+allowedJoinTargets: [] # HOST, *.SUFFIX or "*"; also applies without restricted mode
 
 # After an operator upgrade: how many clusters restart their members at once, and how many clusters with a failed
 # restart halt the rollout.

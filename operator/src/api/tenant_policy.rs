@@ -14,11 +14,11 @@ use super::{
 
 const CERT_MANAGER_GROUP: &str = "cert-manager.io";
 
-/// Limits what the author of an EtcdCluster or EtcdBackup can make the operator do. The default allows everything.
+/// Limits what the author of an EtcdCluster or EtcdBackup can make the operator do.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TenantPolicy {
     /// Whether restricted mode is on. This mode rejects privileged pod settings and `externalIPs`. It also enforces the
-    /// allowlists for ServiceAccounts, issuers and hosts to join.
+    /// allowlists for ServiceAccounts and issuers, and that for joins even if the target consents.
     pub restricted: bool,
     /// The ServiceAccounts that a spec may use in restricted mode. Each entry is `NAMESPACE/NAME`, or just `NAME` to
     /// match in every namespace. The `default` ServiceAccount is always allowed.
@@ -26,7 +26,7 @@ pub struct TenantPolicy {
     /// The certificate issuers that a spec may use in restricted mode. Each entry is `KIND/NAME`, or just `NAME` to
     /// match every kind. `Issuer/*` allows all cert-manager Issuers in the cluster's own namespace.
     pub allowed_issuers: Vec<String>,
-    /// Hosts outside its own namespace that a cluster may join: host names, IP addresses or `*.SUFFIX`.
+    /// Hosts outside its own namespace that a cluster may join: host names, IP addresses, `*.SUFFIX`, or `*` for all.
     pub allowed_join_targets: Vec<String>,
 }
 
@@ -101,16 +101,11 @@ impl TenantPolicy {
         if errors.is_empty() { Ok(()) } else { Err(SpecError::join_as_sentences(&errors)) }
     }
 
-    /// Whether the policy limits which hosts `spec.bootstrap.join` may name. If so, each host must be in the cluster's
-    /// own namespace or be listed in `allowed_join_targets`.
-    pub(crate) fn is_join_allowlist_enforced(&self) -> bool {
-        self.restricted || !self.allowed_join_targets.is_empty()
-    }
-
     pub(crate) fn is_host_in_join_allowlist(&self, host: &str) -> bool {
         let host = normalize_host(host);
         let mut entries = self.allowed_join_targets.iter().map(|it| normalize_host(it));
         entries.any(|entry| match entry.strip_prefix('*') {
+            Some("") => true,
             Some(suffix) => suffix.starts_with('.') && host.ends_with(suffix),
             None => !entry.is_empty() && entry == host,
         })
@@ -300,7 +295,7 @@ mod tests {
     #[test]
     fn join_targets_are_hosts_addresses_or_suffixes() {
         let entries =
-            ["Etcd.example.org", "*.old.example.org", "192.0.2.1", "2001:db8:0::1", "*", ""];
+            ["Etcd.example.org", "*.old.example.org", "192.0.2.1", "2001:db8:0::1", "*org", ""];
         let allowed_join_targets = entries.map(str::to_owned).to_vec();
         let policy = TenantPolicy { allowed_join_targets, ..TenantPolicy::default() };
         for host in ["etcd.EXAMPLE.org.", "a.b.old.example.org", "192.0.2.1", "2001:DB8::1"] {
@@ -310,8 +305,8 @@ mod tests {
         {
             assert!(!policy.is_host_in_join_allowlist(host), "{host}");
         }
-        assert!(policy.is_join_allowlist_enforced() && restricted().is_join_allowlist_enforced());
-        assert!(!TenantPolicy::default().is_join_allowlist_enforced());
+        let open = TenantPolicy { allowed_join_targets: vec!["*".to_owned()], ..policy };
+        assert!(open.is_host_in_join_allowlist("192.0.2.10"));
     }
 
     #[test]

@@ -36,8 +36,8 @@ pub(crate) struct TenancyFlags {
     /// cert-manager issuers that specs may use in restricted mode, as NAME, KIND/NAME or Issuer/*, separated by commas.
     #[arg(long, env = "ALLOWED_ISSUERS", value_delimiter = ',', value_parser = parse_issuer)]
     allowed_issuers: Vec<String>,
-    /// Hosts that spec.bootstrap.join may point to outside the cluster's own namespace, as HOST or *.SUFFIX, separated
-    /// by commas. If neither this flag nor --restricted is set, any host is allowed.
+    /// Hosts that spec.bootstrap.join may point to outside the cluster's own namespace, as HOST, *.SUFFIX or *,
+    /// separated by commas. Without --restricted, an EtcdCluster that consents need not be listed.
     #[arg(long, env = "ALLOWED_JOIN_TARGETS", value_delimiter = ',', value_parser = parse_join_target)]
     allowed_join_targets: Vec<String>,
     /// Run as the shard with this name. A shard manages only the clusters that match --cluster-selector and
@@ -147,10 +147,11 @@ fn parse_issuer(text: &str) -> Result<String, &'static str> {
 
 fn parse_join_target(text: &str) -> Result<String, &'static str> {
     let is_valid = |it: &str| {
-        it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        it == "*"
+            || it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || is_url_safe_object_name(it.strip_prefix("*.").unwrap_or(it))
     };
-    let hint = "expected HOST or *.SUFFIX, such as etcd.example.org or *.example.org. URLs, ports \
+    let hint = "expected HOST, *.SUFFIX or *, such as etcd.example.org or *.example.org. URLs, ports \
                 and CIDR ranges are not allowed";
     parse_flag_list_entry(text, is_valid, hint)
 }
@@ -171,11 +172,13 @@ mod tests {
 
     #[test]
     fn a_list_entry_that_could_never_match_is_rejected() {
-        for valid in [" *.legacy.svc", "fd00::1", "10.0.0.1", ""] {
+        for valid in [" *.legacy.svc", "fd00::1", "10.0.0.1", "*", ""] {
             assert_eq!(parse_join_target(valid).as_deref(), Ok(valid.trim()));
         }
         assert!(
-            ["*", "http://old:2379", "10.0.0.0/8"].iter().all(|it| parse_join_target(it).is_err())
+            ["*old", "http://old:2379", "10.0.0.0/8"]
+                .iter()
+                .all(|it| parse_join_target(it).is_err())
         );
         assert!(parse_service_account("team-a/etcd").is_ok());
         assert!(parse_service_account("team-a/*").is_err());

@@ -1,13 +1,14 @@
 //! Keeps one namespace from using the operator to join, and then take over, the etcd cluster of another namespace.
 //!
 //! The operator can reach every member, even through NetworkPolicies. So a join needs the approval of each EtcdCluster
-//! in another namespace that has members in the target. Those EtcdClusters are identified by their members' peer URLs.
-//! They are read from the API server, because another operator instance may manage them.
+//! in another namespace that has members in the target, and the administrator's for any other host outside the namespace.
+//! Those EtcdClusters are identified by their hosts, and read from the API server, because another operator instance may
+//! manage them.
 //!
 //! Invariants: a join is never blocked after its first member was added. Error messages reveal the name of another
 //! namespace's cluster only if that namespace appears in the user's join endpoints.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kube::{Api, Client, ResourceExt};
 
@@ -141,54 +142,66 @@ impl JoinPermissionChecker<'_> {
         &self,
         connections: &ConnectionPool,
     ) -> Result<(), JoinDenied> {
-        if let Some(endpoint) = self.endpoints.iter().find(|url| !self.is_url_allowed(url)) {
-            let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
-            return Err(JoinDenied::EndpointNotAllowed { endpoint, namespace });
-        }
         let access = connections.external_member_credentials();
-        if access.login.is_none() && access.tls.is_none() {
-            return Ok(());
-        }
-        let mut owners = BTreeSet::new();
-        for url in &self.endpoints {
-            owners.extend(clusters_for_service_hostname(&host_of(url).unwrap_or_default()));
-        }
-        owners.retain(|it: &ClusterKey| it.0 != self.identity.namespace);
-        for (namespace, name) in owners {
-            let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), &namespace);
-            match clusters.get_opt(&name).await {
-                Ok(Some(cluster)) => self.check_target_cluster_allows_join(&cluster)?,
-                Ok(None) => {}
-                // The Service may belong to no EtcdCluster, which only the members' peer URLs show.
-                Err(kube::Error::Api(answer)) if answer.code == 403 => {}
-                Err(_) => return Err(JoinDenied::Unchecked),
+        let sends_credentials = access.login.is_some() || access.tls.is_some();
+        for endpoint in &self.endpoints {
+            let host = host_of(endpoint).unwrap_or_default();
+            let is_listed = self.is_own_or_listed(&host);
+            if is_listed && !sends_credentials {
+                continue;
+            }
+            let mut is_allowed = is_listed;
+            let owners = clusters_for_service_hostname(&host);
+            for owner in owners.iter().filter(|_| is_listed || !self.policy.restricted) {
+                match self.has_consent_of(owner).await {
+                    // The Service may belong to no EtcdCluster, which only the members' peer URLs show.
+                    Err(JoinDenied::Forbidden) => {}
+                    consent => is_allowed |= consent?,
+                }
+            }
+            if !is_allowed {
+                let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
+                return Err(JoinDenied::EndpointNotAllowed { endpoint, namespace });
             }
         }
         Ok(())
     }
 
     async fn check_may_join_members(&self, members: &[Member]) -> Result<(), JoinDenied> {
-        let peer_urls = || members.iter().flat_map(|it| &it.peer_urls);
-        if !peer_urls().all(|url| self.is_url_allowed(url)) {
-            return Err(JoinDenied::PeerNotAllowed);
-        }
-        let hosts = peer_urls().filter_map(|url| host_of(url));
-        let owners = hosts.filter_map(|host| Some((cluster_for_member_hostname(&host)?, host)));
-        let owners: BTreeMap<ClusterKey, String> = owners.collect();
-        for (owner, host) in owners.iter().filter(|(it, _)| it.0 != self.identity.namespace) {
-            let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), &owner.0);
-            match clusters.get_opt(&owner.1).await {
-                Ok(Some(cluster)) => self.check_target_cluster_allows_join(&cluster)?,
-                Ok(None) => {}
-                Err(kube::Error::Api(answer)) if answer.code == 403 => {
-                    if !self.is_host_in_allowlist(host) {
-                        return Err(JoinDenied::Forbidden);
-                    }
+        let peer_urls = members.iter().flat_map(|it| &it.peer_urls);
+        let mut owners = BTreeMap::new();
+        for host in peer_urls.map(|url| host_of(url).unwrap_or_default()) {
+            let is_listed = self.is_own_or_listed(&host);
+            match cluster_for_member_hostname(&host) {
+                Some(owner) if is_listed || !self.policy.restricted => {
+                    *owners.entry(owner).or_insert(true) &= is_listed;
                 }
-                Err(_) => return Err(JoinDenied::Unchecked),
+                None if is_listed => {}
+                _ => return Err(JoinDenied::PeerNotAllowed),
+            }
+        }
+        for (owner, is_listed) in owners {
+            match self.has_consent_of(&owner).await {
+                Ok(true) => {}
+                Ok(false) | Err(JoinDenied::Forbidden) if is_listed => {}
+                Ok(false) => return Err(JoinDenied::PeerNotAllowed),
+                Err(denied) => return Err(denied),
             }
         }
         Ok(())
+    }
+
+    /// Returns false if `owner` is no EtcdCluster in another namespace, and an error if it is one that has not consented.
+    async fn has_consent_of(&self, (namespace, name): &ClusterKey) -> Result<bool, JoinDenied> {
+        if *namespace == self.identity.namespace {
+            return Ok(false);
+        }
+        match Api::<EtcdCluster>::namespaced(self.kube.clone(), namespace).get_opt(name).await {
+            Ok(Some(cluster)) => self.check_target_cluster_allows_join(&cluster).map(|()| true),
+            Ok(None) => Ok(false),
+            Err(kube::Error::Api(answer)) if answer.code == 403 => Err(JoinDenied::Forbidden),
+            Err(_) => Err(JoinDenied::Unchecked),
+        }
     }
 
     fn check_target_cluster_allows_join(&self, owner: &EtcdCluster) -> Result<(), JoinDenied> {
@@ -207,18 +220,11 @@ impl JoinPermissionChecker<'_> {
         Err(JoinDenied::NoConsent { target, joiner })
     }
 
-    /// Whether `url` is in this namespace or in `--allowed-join-targets`. Always true if joins are not restricted.
-    fn is_url_allowed(&self, url: &str) -> bool {
-        let is_allowed = |host: String| {
-            self.strip_cluster_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))
-                || self.is_host_in_allowlist(&host)
-        };
-        !self.policy.is_join_allowlist_enforced() || host_of(url).is_some_and(is_allowed)
-    }
-
-    fn is_host_in_allowlist(&self, host: &str) -> bool {
-        self.policy.is_host_in_join_allowlist(host)
-            || self.policy.is_host_in_join_allowlist(self.strip_cluster_domain(host))
+    /// Whether `host` is in this namespace or in `--allowed-join-targets`.
+    fn is_own_or_listed(&self, host: &str) -> bool {
+        let short = self.strip_cluster_domain(host);
+        short.ends_with(&format!(".{}.svc", self.identity.namespace))
+            || [host, short].iter().any(|it| self.policy.is_host_in_join_allowlist(it))
     }
 
     fn strip_cluster_domain<'a>(&self, host: &'a str) -> &'a str {
