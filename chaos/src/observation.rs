@@ -322,6 +322,12 @@ impl Observation {
     }
 }
 
+/// Whether the value of the `fenced` annotation names `member`.
+#[must_use]
+pub fn is_named_in_fence(annotation: &str, member: &str) -> bool {
+    annotation.split([',', '/']).any(|it| it.trim() == member)
+}
+
 #[cfg(test)]
 mod tests {
     use crate::example::{observation_at, voter};

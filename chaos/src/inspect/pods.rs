@@ -47,7 +47,7 @@ pub fn select_member_pods(
     pods
 }
 
-fn parse_pod_ordinal(name: &str, cluster: &str) -> Option<u32> {
+pub(crate) fn parse_pod_ordinal(name: &str, cluster: &str) -> Option<u32> {
     name.strip_prefix(cluster)?.strip_prefix('-')?.parse().ok()
 }
 

@@ -141,8 +141,9 @@ fn parse_endpoint(data: &Value) -> Option<ClientEndpoint> {
 
 /// Reads `spec.replaceMemberAfter`. An invalid value leaves the last valid one in effect, which is at least a minute.
 fn replacement_delay(spec: &Value) -> Option<std::time::Duration> {
-    let text = spec["replaceMemberAfter"].as_str().unwrap_or("30m");
-    let delay = operator::api::parse_replace_member_after(text);
+    let default = Ok(Some(operator::api::DEFAULT_REPLACE_MEMBER_AFTER));
+    let text = spec["replaceMemberAfter"].as_str();
+    let delay = text.map_or(default, operator::api::parse_replace_member_after);
     delay.unwrap_or(Some(jiff::SignedDuration::from_mins(1))).map(|it| it.unsigned_abs())
 }
 

@@ -16,6 +16,8 @@ use simulator::{
     world::{CallDestination, OutgoingCall},
 };
 
+use crate::{inspect::pods::parse_pod_ordinal, observation::is_named_in_fence};
+
 use super::{
     call_target::CallTarget,
     data_copies::{is_terminating, list_clusters, object_name},
@@ -107,14 +109,13 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
 /// Whether restarting `pod` is routine maintenance that can wait. All of these must hold:
 ///
 /// - Every member is ready.
+/// - The pod has its PVC. The pod of a removed member may still be Ready, but its PVC is deleted first.
 /// - The user has neither fenced the pod nor asked for its restart.
 /// - No repair, such as replacing a deleted TLS Secret, requires restarts.
 fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {
-        let member = object_name(it).rsplit_once('-');
-        let member = member.filter(|(_, ordinal)| ordinal.parse::<u32>().is_ok());
-        member.is_some_and(|(set, _)| set == object_name(cluster)) && !is_terminating(it)
+        parse_pod_ordinal(object_name(it), object_name(cluster)).is_some() && !is_terminating(it)
     };
     let members: Vec<_> = pods.iter().filter(|it| own(it)).collect();
     let is_ready = |it: &Value| {
@@ -122,7 +123,7 @@ fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -
         conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
     };
     let fenced = cluster["metadata"]["annotations"][FENCED_ANNOTATION].as_str().unwrap_or_default();
-    let is_fenced = fenced.split([',', '/']).any(|it| it.trim() == pod);
+    let is_fenced = is_named_in_fence(fenced, pod);
     let set = api.get(&STATEFUL_SETS, NAMESPACE, object_name(cluster));
     let rollout = set.as_ref().and_then(|it| {
         it["spec"]["template"]["metadata"]["annotations"].get(ROLLOUT_RESTART_ANNOTATION)
@@ -134,9 +135,17 @@ fn is_routine_maintenance_restart(api: &ApiServer, cluster: &Value, pod: &str) -
             || rollout.is_some_and(|at| annotations[ROLLOUT_RESTART_ANNOTATION] != *at)
     };
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
+        && members.iter().any(|it| object_name(it) == pod && has_intact_pvcs(api, it))
         && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
         && !needs_repair_that_restarts_pods(cluster)
         && !members.iter().any(|it| was_tls_secret_deleted(api, it))
+}
+
+fn has_intact_pvcs(api: &ApiServer, pod: &Value) -> bool {
+    let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str()).all(|name| {
+        api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, name).is_some_and(|it| !is_terminating(&it))
+    })
 }
 
 /// Whether the cluster needs a repair that restarts even healthy pods. Such repairs are raising the storage quota after

@@ -29,7 +29,7 @@ pub const RECOVER_QUORUM_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
 
 /// EtcdCluster annotation with which the user lets a new cluster start empty, even though an earlier cluster with the
 /// same name left PVCs behind. The value is the earlier cluster's UID.
-pub(crate) const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
+pub const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
 
 /// EtcdCluster annotation with which the user lets a new cluster adopt the PVCs of an earlier cluster that had the same
 /// name. The value is the earlier cluster's UID. The annotation is ignored once the new cluster has bootstrapped.

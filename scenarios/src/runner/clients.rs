@@ -10,7 +10,9 @@ use chaos::{
     traffic::{AllowedKeyRemovalMethods, MEMBER_WATCH_RULE, Traffic, TrafficRates, Watcher},
 };
 
-use super::{OBSERVE_INTERVAL, client_stats::ClientStatistics};
+use super::{
+    OBSERVE_INTERVAL, client_stats::ClientStatistics, expect::FIRST_ACKNOWLEDGED_WRITE_TIMEOUT,
+};
 use crate::{
     checks::histories::ClientHistoryChecks,
     client::User,
@@ -192,6 +194,18 @@ impl<'a> TestClients<'a> {
             watch_delivery::is_watcher_behind(&traffic.history(), &watcher.received_writes(), until)
         };
         while is_behind() && self.user.elapsed() < until + watch_delivery::WATCH_DELIVERY_TIMEOUT {
+            self.user.sleep_for(OBSERVE_INTERVAL).await;
+        }
+    }
+
+    /// Gives the clients a last chance if no write was acknowledged, as when a run ends as soon as an outage does.
+    pub(super) async fn wait_for_first_write(&self) {
+        let Some(traffic) = &self.traffic else { return };
+        let deadline = self.user.elapsed() + FIRST_ACKNOWLEDGED_WRITE_TIMEOUT + self.rate_period;
+        while self.stats.summary.acknowledged == 0
+            && traffic.history().acknowledged_puts().next().is_none()
+            && self.user.elapsed() < deadline
+        {
             self.user.sleep_for(OBSERVE_INTERVAL).await;
         }
     }

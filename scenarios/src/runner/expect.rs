@@ -49,7 +49,7 @@ const MIN_IDLE_MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
 /// How long the check that reads back acknowledged writes waits for etcd to acknowledge a first write. If etcd
 /// acknowledges none, the check fails, because there is nothing to read back.
-const FIRST_ACKNOWLEDGED_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const FIRST_ACKNOWLEDGED_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long `expect N members for DURATION` waits for a cluster that is still being created.
 const CLUSTER_CREATION_TIMEOUT: Duration = Duration::from_secs(60);

@@ -302,6 +302,9 @@ impl<'a> ScenarioRun<'a> {
     }
 
     async fn finish(mut self, run_result: StepResult) -> RunOutcome {
+        if run_result.is_ok() {
+            self.clients.wait_for_first_write().await;
+        }
         // Report only the failure that ended the run.
         let untested = if run_result.is_ok() { self.take_untested_lines() } else { Vec::new() };
         let end = self.user.elapsed();

@@ -36,7 +36,9 @@ impl PlacementCheck {
             let possible = Room::new(facts.objects).best_tolerance(size);
             *tolerated = [0, 1].map(|it| tolerated[it].min(possible[it]));
         }
-        if !facts.is_converged() || !facts.observed.external_pods.is_empty() {
+        // A change can have the desired size between two of its steps.
+        let is_changing = facts.objects.cluster["status"]["membershipChange"].is_object();
+        if is_changing || !facts.is_converged() || !facts.observed.external_pods.is_empty() {
             return None;
         }
         let places = DOMAINS.map(|(_, label)| {
@@ -46,7 +48,9 @@ impl PlacementCheck {
         });
         let now = places.each_ref().map(|it| count_tolerated_failures(it));
         let before = self.tolerated.replace(now)?;
-        let index = (0..DOMAINS.len()).rfind(|it| now[*it] < before[*it])?;
+        // Nodes without a zone label need not share a zone.
+        let is_known = |index: usize| places[index].iter().all(Option::is_some);
+        let index = (0..DOMAINS.len()).rfind(|it| is_known(*it) && now[*it] < before[*it])?;
         let places: Vec<&str> = places[index].iter().flatten().copied().collect();
         Some(format!(
             "the cluster can lose fewer {} than before the operator's change: {} instead of {} \

@@ -21,6 +21,7 @@ use chaos::{
             BeginsAnew, Disturbs, DropsVolumes, RemovesMember, TouchesStranger,
         },
     },
+    observation::is_named_in_fence,
     world::Ability,
 };
 use operator::api::FENCED_ANNOTATION;
@@ -94,8 +95,7 @@ impl Invariant for KeepsEnoughDataCopies {
         for (id, name) in &resource.member_names {
             let answered = self.answered.entry(*id).or_insert(observed.at);
             // A member that the user keeps stopped is not down.
-            let is_stopped =
-                observed.pods.is_empty() || fenced.split([',', '/']).any(|it| it.trim() == name);
+            let is_stopped = observed.pods.is_empty() || is_named_in_fence(fenced, name);
             if is_stopped {
                 *answered = observed.at;
             }

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use chaos::{Observation, observation::MemberStatus};
+use operator::cluster::identity::START_EMPTY_ANNOTATION;
 
 use super::Invariant;
 
@@ -40,9 +41,10 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let resource = observed.resource.as_ref()?;
         let earlier = self.earlier.as_ref().map(|it| &it.uid).filter(|it| **it != resource.uid);
-        if let Some(uid) =
-            earlier.filter(|uid| resource.annotations.values().any(|it| it.contains(*uid)))
-        {
+        // After a namespace restore, the approval names the new cluster.
+        let starts_empty = resource.annotations.get(START_EMPTY_ANNOTATION) == Some(&resource.uid);
+        let is_named = |uid: &&String| resource.annotations.values().any(|it| it.contains(*uid));
+        if let Some(uid) = earlier.filter(|uid| starts_empty || is_named(uid)) {
             self.approved = Some(uid.clone());
         }
         let newest = observed.member_statuses().max_by_key(|member| member.revision)?;

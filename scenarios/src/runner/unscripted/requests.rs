@@ -2,7 +2,7 @@
 
 use chaos::Observation;
 use operator::cluster::identity::{
-    RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
+    RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION,
 };
 
 use super::{RunFailure, ScenarioRun, StepResult};
@@ -35,6 +35,7 @@ impl ScenarioRun<'_> {
                 Some((ReuseVolumes, self.oracles.floor_on_reused_volumes(value)))
             }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
+            START_EMPTY_ANNOTATION if is_recommended => Some((NewCluster, None)),
             _ => None,
         };
         if let Some((kind, floor)) = request {
