@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "46"
+    etcd.etcd.io/crd-revision: "47"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -130,6 +130,36 @@ spec:
                       Maximum age of the latest backup, for example `13h` or `90m`. Beyond it, the BackedUp condition becomes False.
                       If unset, BackedUp becomes False one hour after two scheduled backups in a row were missed. A string.
                     nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  resources:
+                    description: |-
+                      Resources of the pods that take backups. If unset, they request at most 100m CPU and 128Mi of memory, and have the
+                      members' limits.
+                    properties:
+                      claims:
+                        description: A list.
+                        items:
+                          description: An object.
+                          properties:
+                            name:
+                              description: A string.
+                              x-kubernetes-preserve-unknown-fields: true
+                            request:
+                              description: A string.
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      limits:
+                        additionalProperties:
+                          description: A string or a number.
+                          x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          description: A string or a number.
+                          x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                    type: object
                     x-kubernetes-preserve-unknown-fields: true
                   schedule:
                     description: |-
@@ -1979,8 +2009,8 @@ spec:
                       type: string
                     lastSeen:
                       description: >-
-                        Time at which the member stopped responding. Absent while it responds, and
-                        before its first response.
+                        Time at which the member stopped responding, or was promoted without having
+                        responded. Absent while it responds.
                       format: date-time
                       nullable: true
                       type: string
@@ -2031,6 +2061,11 @@ spec:
                   match the spec.
                 nullable: true
                 properties:
+                  failedNodes:
+                    description: Nodes whose kubelet did not start a member's pod. New members avoid them.
+                    items:
+                      type: string
+                    type: array
                   misplacedVolumes:
                     description: |-
                       UIDs of the PersistentVolumeClaims of new members that were scheduled where they lower that tolerance. After

@@ -29,7 +29,7 @@ pub struct PlacementReport {
     pub violation: Option<Vec<String>>,
 }
 
-/// What is left of a run's budget, and what the run must keep.
+/// The faults and edits that a run may still inject, and the failure tolerance that it must keep.
 #[derive(Clone, Copy, Hash)]
 struct Run {
     edits: u8,
@@ -130,7 +130,7 @@ impl Search<'_> {
         let (bounds, size) = (self.bounds, cluster.size as usize);
         let room = (bounds.zones.len() - usize::from(cluster.dead_node.is_some())) * bounds.room;
         if is_finished(cluster) {
-            // Moving a member takes a spare beside it. A pod on a volume without topology moves at every restart.
+            // The operator needs room for a spare to move a member. A pod whose volume has no topology can restart anywhere.
             let must_survive = run.survives_a_zone
                 && bounds.follows_preference
                 && bounds.volumes != VolumeTopology::Anywhere

@@ -1,11 +1,12 @@
 //! The types and defaults of an EtcdCluster's `spec.backup`.
 
 use jiff::{SignedDuration, Span, SpanRelativeTo};
+use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Encryption, SecretReference, Store};
+use super::{Encryption, SecretReference, Store, schema};
 
 /// Backup configuration of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -45,6 +46,11 @@ pub struct BackupOptions {
     /// Secret with `age-keygen` key files, used to decrypt backups for drills and restores. Not needed to take backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity_secret_ref: Option<SecretReference>,
+    /// Resources of the pods that take backups. If unset, they request at most 100m CPU and 128Mi of memory, and have the
+    /// members' limits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::resources_schema")]
+    pub resources: Option<ResourceRequirements>,
 }
 
 /// Compression of full backups. If unset, they are not compressed.

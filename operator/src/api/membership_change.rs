@@ -52,6 +52,9 @@ pub struct MembershipChange {
     /// two, the operator accepts any placement.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub misplaced_volumes: Vec<String>,
+    /// Nodes whose kubelet did not start a member's pod. New members avoid them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_nodes: Vec<String>,
     /// New member that found no node or volume. It joins etcd once it has both.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unscheduled: Option<UnscheduledMember>,

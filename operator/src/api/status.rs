@@ -247,7 +247,7 @@ pub struct MemberStatus {
     pub learner: bool,
     /// Whether the member was healthy when last checked.
     pub healthy: bool,
-    /// Time at which the member stopped responding. Absent while it responds, and before its first response.
+    /// Time at which the member stopped responding, or was promoted without having responded. Absent while it responds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub last_seen: Option<Time>,

@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::reconcile_state::ReconcileRound;
-use crate::observe::{Observed, read_zone_of_node};
+use crate::{
+    api::READY,
+    observe::{FreePlaceQuery, Observed, is_volume_managed_by_hand, read_zone_of_node},
+    plan::placement::FailureDomain,
+};
 
 impl ReconcileRound<'_> {
     pub(super) async fn observe_placement(&self, observed: &mut Observed) {
@@ -19,6 +23,22 @@ impl ReconcileRound<'_> {
             }
             observed.zones.extend(zone.map(|zone| (node, zone)));
         }
+        observed.free_places = self.count_free_places(observed).await.unwrap_or(0);
+    }
+
+    async fn count_free_places(&self, observed: &Observed) -> Option<usize> {
+        let (kube, memory) = (&self.context.backend.kube, &self.context.memory);
+        observed.status.conditions.iter().find(|it| it.type_ == READY && it.status == "True")?;
+        let domain = FailureDomain::with_majority(observed.status.failure_tolerance?)?;
+        let places = observed.pods.keys().filter_map(|it| domain.of_pod(observed, *it));
+        let query = FreePlaceQuery {
+            template: &self.desired.pod_template,
+            label: domain.label(),
+            occupied: places.map(str::to_owned).collect(),
+        };
+        let count = memory.count_free_places(format!("{query:?}"), query.count(kube)).await;
+        let volume = observed.claims.values().find_map(|it| it.volume.as_ref())?;
+        (count > 0 && !is_volume_managed_by_hand(kube, volume).await).then_some(count)
     }
 
     pub(super) fn recall_data_comparison(&self, observed: &mut Observed) {

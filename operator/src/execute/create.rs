@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::{
     error::status_if_permanently_rejected,
     k8s::object::NamespacedResource,
-    resources::{FIELD_MANAGER, backup::agent_pod::pod_without_default_resource_requests},
+    resources::{FIELD_MANAGER, backup::agent_pod::pod_with_given_requests},
 };
 
 /// Creates an object unless it exists, and returns `true` if it was created.
@@ -43,14 +43,14 @@ pub(crate) async fn create_from_json_if_missing<K: NamespacedResource>(
 
 /// Creates a backup, restore or log archiver pod unless it exists.
 ///
-/// If the API server rejects the pod, retries without the operator's default CPU and memory requests, so that the
-/// namespace's defaults apply. Requests that the user set in `member_resources` are kept.
+/// If the API server rejects the pod, as a LimitRange may, retries with the CPU and memory requests in `given`, which the
+/// user has chosen for this namespace.
 pub(crate) async fn create_agent_pod_if_absent(
     pods: &Api<Pod>,
     pod: Value,
-    member_resources: &ResourceRequirements,
+    given: &ResourceRequirements,
 ) -> kube::Result<bool> {
-    let other = pod_without_default_resource_requests(&pod, member_resources);
+    let other = pod_with_given_requests(&pod, given);
     let made = create_from_json_if_missing(pods, pod).await;
     let is_refused = made.as_ref().is_err_and(|it| status_if_permanently_rejected(it).is_some());
     match other.filter(|_| is_refused) {
@@ -125,6 +125,9 @@ mod tests {
         assert!(matches!(create_agent_pod_if_absent(&pods, pod.clone(), &silent).await, Ok(true)));
         let members = json!({"requests": requests});
         let members = serde_json::from_value(members).expect("resources");
-        assert!(create_agent_pod_if_absent(&pods, pod, &members).await.is_err());
+        assert!(create_agent_pod_if_absent(&pods, pod.clone(), &members).await.is_err());
+        let large =
+            serde_json::from_value(json!({"limits": {"memory": "9Gi"}})).expect("resources");
+        assert!(matches!(create_agent_pod_if_absent(&pods, pod, &large).await, Ok(true)));
     }
 }

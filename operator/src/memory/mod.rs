@@ -17,7 +17,7 @@
 //! | [`pod_cache`] | whether the cached pods are behind the API server |
 //! | [`quorum`] | whether the cluster had quorum, or since when it has had none |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
-//! | [`placement`] | the zones of nodes |
+//! | [`placement`] | the zones of nodes, and where members could move |
 //! | [`data_comparison`] | whether the voters had the same data before a planned removal |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
@@ -56,7 +56,7 @@ use kube::{
     ResourceExt,
     runtime::reflector::{ObjectRef, Store},
 };
-use tokio::sync::OnceCell;
+use tokio::{sync::OnceCell, time::Instant};
 
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
@@ -69,6 +69,7 @@ pub(crate) struct ReconcileMemory {
     /// Whether the API server accepts the `sleep` action in a `preStop` hook. Empty until the first check.
     pub(crate) supports_sleep_hooks: OnceCell<bool>,
     zones: Mutex<BTreeMap<String, placement::ZoneOfNode>>,
+    free_places: Mutex<BTreeMap<String, (usize, Instant)>>,
 }
 
 #[derive(Default)]
@@ -110,6 +111,7 @@ impl ReconcileMemory {
             rollout,
             supports_sleep_hooks: OnceCell::new(),
             zones: Mutex::default(),
+            free_places: Mutex::default(),
         }
     }
 

@@ -97,7 +97,7 @@ pub(crate) use kubernetes::KubernetesObserver;
 pub(crate) use leader_connections::voters_inactive_at_leader;
 pub(crate) use live_pods::list_live_pods;
 pub(crate) use members::{members_receiving_snapshot, observe_etcd_members};
-pub(crate) use nodes::read_zone_of_node;
+pub(crate) use nodes::{FreePlaceQuery, read_zone_of_node};
 pub use packed::CompressedObject;
 pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
@@ -108,7 +108,7 @@ pub use unowned::{DeletedClusterWithRetainedPvcs, UnownedObject};
 pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
 pub(crate) use unowned::{find_unowned_objects, find_unowned_pods};
 pub(crate) use views::{is_owned_by, minimum_pvc_size, pvc_capacity, requested_storage_size};
-pub(crate) use volume_topology::lookup_volume_reachability;
+pub(crate) use volume_topology::{is_volume_managed_by_hand, lookup_volume_reachability};
 
 /// A snapshot of one cluster's observed state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -210,6 +210,8 @@ pub struct Observed {
     pub client_service_problem: Option<&'static str>,
     /// The zone of each node that runs a member's pod, as far as it is known.
     pub zones: BTreeMap<String, String>,
+    /// How many other nodes or zones could take a member with a new volume. Only observed while one of them has a majority.
+    pub free_places: usize,
     /// The voters' IDs, grouped by equal data, if a comparison before a planned removal found that their data differs.
     pub diverged_voters: Vec<BTreeSet<u64>>,
     /// The status as last written.
@@ -244,6 +246,8 @@ pub struct PodView {
     pub terminating: bool,
     /// The end of the grace period, if the pod is being deleted gracefully.
     pub gone_by: Option<Timestamp>,
+    /// When the pod was scheduled, if its kubelet has not reported on it yet.
+    pub awaits_kubelet_since: Option<Timestamp>,
     /// Whether the etcd container is running.
     pub running: bool,
     /// The kubelet's or scheduler's explanation of why the pod is not running.
@@ -309,10 +313,6 @@ impl PodView {
     /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
     pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
         self.not_running_reason.as_deref().is_some_and(is_repelled_by_other_pods)
-    }
-
-    pub(crate) fn is_unschedulable_due_to_anti_affinity(&self) -> bool {
-        self.not_running_reason.as_ref().is_some_and(|it| it.contains("anti-affinity"))
     }
 
     /// Whether Kubernetes reports more than a normal step of the pod's start.

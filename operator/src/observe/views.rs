@@ -67,6 +67,8 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
     let unscheduled = status.and_then(unschedulable_message);
     let mut conditions = status.and_then(|it| it.conditions.as_ref()).into_iter().flatten();
     let is_graceful = pod.metadata.deletion_grace_period_seconds != Some(0);
+    let scheduled = conditions.clone().find(|it| it.type_ == "PodScheduled" && it.status == "True");
+    let unreported = scheduled.filter(|_| statuses.is_none());
     PodView {
         uid: pod.uid().unwrap_or_default(),
         revision: pod.resource_version().unwrap_or_default(),
@@ -74,6 +76,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         created: pod.metadata.creation_timestamp.as_ref().map(|created| created.0),
         terminating: pod.metadata.deletion_timestamp.is_some(),
         gone_by: pod.metadata.deletion_timestamp.as_ref().filter(|_| is_graceful).map(|it| it.0),
+        awaits_kubelet_since: unreported.and_then(|it| Some(it.last_transition_time.as_ref()?.0)),
         running: state.is_some_and(|state| state.running.is_some()),
         not_running_reason: unscheduled.or(waiting),
         ready: container.is_some_and(|container| container.ready),

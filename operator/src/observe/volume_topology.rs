@@ -7,7 +7,7 @@ use crate::k8s::lookup::find_by_name;
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim,
 };
-use kube::{Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta};
+use kube::{Api, Client, Resource, ResourceExt, api::ListParams, core::PartialObjectMeta};
 
 use super::{
     AgentState, ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability,
@@ -109,12 +109,15 @@ async fn observe_volume_access(kube: &Client, observed: &mut Observed) {
     let is_down = |ordinal| observed.pods.get(ordinal).is_none_or(|it| !it.is_served);
     let mut claims = observed.claims.iter().filter(|(at, it)| it.data_of.is_some() && is_down(at));
     let Some(name) = claims.find_map(|(_, it)| it.volume.as_ref()) else { return };
-    let found = find_by_name(&Api::<PersistentVolume>::all(kube.clone()), name).await;
-    observed.are_volumes_managed_by_hand = match found {
+    observed.are_volumes_managed_by_hand = is_volume_managed_by_hand(kube, name).await;
+}
+
+pub(crate) async fn is_volume_managed_by_hand(kube: &Client, name: &str) -> bool {
+    match find_by_name(&Api::<PersistentVolume>::all(kube.clone()), name).await {
         Ok(volume) => volume
             .is_some_and(|it| !it.annotations().contains_key("pv.kubernetes.io/provisioned-by")),
         Err(error) => matches!(error, kube::Error::Api(it) if it.code == 403),
-    };
+    }
 }
 
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
@@ -153,8 +156,9 @@ async fn is_backup_volume_elsewhere(
     let restore = restore.filter(|it| it.pod.as_ref().is_none_or(|pod| pod.node.is_none()))?;
     let source = restore.source.as_ref().ok()?;
     let store = source.store.volume.as_ref().filter(|_| observed.stateful_set_replicas() == 0)?;
-    let own =
-        observed.claims.get(&0).filter(|it| it.bound && it.data_of.is_some() && !it.terminating)?;
+    let own = observed.claims.get(&0).filter(|it| it.bound && !it.terminating);
+    // With immediate binding, an empty volume would be replaced by one in the same place, again and again.
+    let own = own.filter(|it| it.data_of.is_some() || it.selected_node.is_some())?;
     let claims = Api::<PersistentVolumeClaim>::namespaced(kube.clone(), namespace);
     let backup = find_by_name(&claims, &store.claim_name).await.ok()??.spec?.volume_name?;
     let volumes = Api::<PersistentVolume>::all(kube.clone());
@@ -164,8 +168,9 @@ async fn is_backup_volume_elsewhere(
     };
     let (of_backup, of_member) = (terms(&backup).await?, terms(own.volume.as_ref()?).await?);
     let nodes = Api::<Node>::all(kube.clone()).list_metadata(&ListParams::default()).await.ok()?;
-    let mounts =
-        |terms: &[NodeSelectorTerm], node| terms.iter().any(|it| term_matches_node(it, node));
+    let mounts = |terms: &[NodeSelectorTerm], node: &PartialObjectMeta<Node>| {
+        terms.iter().any(|it| term_matches_node(it, node))
+    };
     let near_backup = nodes.iter().filter(|it| mounts(&of_backup, it));
     near_backup.map(|it| !mounts(&of_member, it)).min()
 }
@@ -183,11 +188,11 @@ fn volume_reachability(
 }
 
 /// Whether the node meets all requirements of `term` (Kubernetes API reference, `NodeSelector`).
-fn term_matches_node(term: &NodeSelectorTerm, node: &PartialObjectMeta<Node>) -> bool {
+pub(super) fn term_matches_node(term: &NodeSelectorTerm, node: &impl Resource) -> bool {
     let mut labels = term.match_expressions.iter().flatten();
     let mut fields = term.match_fields.iter().flatten();
     labels.all(|it| requirement_matches(it, node.labels().get(&it.key).map(String::as_str)))
-        && fields.all(|it| requirement_matches(it, node.metadata.name.as_deref()))
+        && fields.all(|it| requirement_matches(it, node.meta().name.as_deref()))
 }
 
 fn requirement_matches(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {

@@ -167,7 +167,7 @@ pub(super) fn step_to_replace_down_voter(
 fn may_pod_repel_its_successor(cluster: &ClusterWithKnownMembers<'_>, ordinal: u32) -> bool {
     let pods = &cluster.observed.pods;
     pods.get(&ordinal).is_some_and(|it| it.terminating)
-        && pods.values().any(PodView::is_unschedulable_due_to_anti_affinity)
+        && pods.values().any(PodView::is_blocked_by_anti_affinity)
 }
 
 fn steps_for_missing_login() -> Vec<NextStep> {
@@ -219,7 +219,7 @@ fn steps_for_unmountable_seed_volumes(desired: &Desired, observed: &Observed) ->
     let stuck = observed.seeds.iter().find(|(ordinal, seed)| {
         let claim = observed.claims.get(ordinal).filter(|it| it.bound && !it.terminating);
         // An empty volume may tie the pod to a node that another member has taken since.
-        let is_displaced = seed.pod.is_unschedulable_due_to_anti_affinity()
+        let is_displaced = seed.pod.is_blocked_by_anti_affinity()
             && claim.is_some_and(|it| it.data_of.is_none() && it.restored.is_none());
         let is_stuck = is_displaced || is_volume_unmountable(&seed.pod, claim);
         claim.is_some() && !seed.pod.terminating && is_stuck
@@ -249,15 +249,20 @@ fn steps_for_failing_safety_backup(observed: &Observed) -> Vec<NextStep> {
 fn steps_for_failing_restore(desired: &Desired, observed: &Observed) -> Vec<NextStep> {
     let wait = || NextStep::harmless("provide the missing file", Need::BackupStore.action());
     let gap = step_to_restore_up_to_gap(observed).into_iter().flat_map(|it| [wait(), it]);
+    let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
+    let node = pod.filter(|it| it.node.is_none()).map(|it| {
+        NextStep::harmless(format!("schedule pod {}", it.name), Need::Node.action_for(&it.name))
+    });
+    let remedies = node.into_iter().chain(gap);
     if observed.status.cluster_id.is_none() {
-        return gap.chain([step_to_drop_bootstrap()]).collect();
+        return remedies.chain([step_to_drop_bootstrap()]).collect();
     }
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let new_volume = claim.filter(|it| it.home == VolumeReachability::Gone).map(|_| {
         let deletion = StepAction::delete("pvc", desired.identity.pvc_name(0));
         NextStep::new("restore onto a new volume, if the old one is lost", OneCopy, [deletion])
     });
-    new_volume.into_iter().chain(gap).chain([step_to_cancel_restore()]).collect()
+    new_volume.into_iter().chain(remedies).chain([step_to_cancel_restore()]).collect()
 }
 
 /// Returns the step that gives up the writes after a gap in the backups. It stands while the next attempt runs.

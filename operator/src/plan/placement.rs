@@ -6,7 +6,12 @@
 use std::collections::BTreeMap;
 
 use super::{PreferredPlace, quorum_size};
-use crate::{api::FailureTolerance, cluster::identity::ClusterIdentity, observe::Observed};
+use crate::{
+    api::FailureTolerance,
+    cluster::identity::ClusterIdentity,
+    observe::Observed,
+    resources::{placement::ZONE_LABEL, pod::HOSTNAME_LABEL},
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureDomain {
@@ -17,6 +22,22 @@ pub(crate) enum FailureDomain {
 impl FailureDomain {
     /// The larger domain comes first.
     const ALL: [Self; 2] = [Self::Zone, Self::Node];
+
+    /// Returns the smallest domain whose failure would cost quorum, if it is known.
+    pub(crate) fn with_majority(tolerance: FailureTolerance) -> Option<Self> {
+        match (tolerance.nodes, tolerance.zones) {
+            (0, _) => Some(Self::Node),
+            (_, Some(0)) => Some(Self::Zone),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Zone => ZONE_LABEL,
+            Self::Node => HOSTNAME_LABEL,
+        }
+    }
 
     pub(crate) fn noun(self) -> &'static str {
         match self {
@@ -108,6 +129,11 @@ impl<'a> Placement<'a> {
         FailureTolerance { nodes, zones: knows_zones.then_some(zones) }
     }
 
+    /// Returns how many voters must move to a `domain` of their own, so that any one can fail.
+    pub(crate) fn moves_to_survive(&self, domain: FailureDomain) -> usize {
+        self.crowding(domain).moves_to_tolerate(1) as usize
+    }
+
     /// Returns how many voters must move to reach `goal`, if the one at `index` were in the place of `pod`. Zones come
     /// first, so a smaller result is a better placement.
     fn moves_with(&self, index: u32, pod: Option<u32>, goal: FailureTolerance) -> [u32; 2] {
@@ -145,7 +171,7 @@ impl<'a> Placement<'a> {
             avoided_zones: self.names(FailureDomain::Zone, &in_zones),
             avoided_nodes: self.names(FailureDomain::Node, &on_nodes),
             avoided_pods: in_zones.iter().map(|it| identity.member_name(*it)).collect(),
-            zones: Vec::new(),
+            ..PreferredPlace::default()
         }
     }
 

@@ -100,6 +100,9 @@ fn member_status(
     // A learner whose database is growing is slow, not stuck.
     let is_growing = before.is_some_and(|before| db_size > before.db_size);
     let recorded = before.and_then(|before| before.volume.clone());
+    // Its pod may have waited long for a node, so only the promotion shows since when it is expected to respond.
+    let is_promoted_in_silence =
+        report.is_none() && !member.learner && before.is_some_and(|it| it.learner);
     let answering = ordinal.filter(|_| report.is_some());
     let answered_on =
         answering.and_then(|it| pvc_holding_member_data(observed, it, recorded.is_some()));
@@ -112,7 +115,8 @@ fn member_status(
         role,
         learner: member.learner,
         healthy,
-        last_seen: unresponsive_since(before, report.is_some(), now),
+        last_seen: unresponsive_since(before, report.is_some(), now)
+            .or_else(|| is_promoted_in_silence.then(|| Time(truncate_to_seconds(now)))),
         learner_since: member.learner.then(|| {
             let known = before.and_then(|before| before.learner_since.clone());
             let known = known.filter(|_| !is_growing);
@@ -183,9 +187,9 @@ fn unresponsive_since(
     if is_responding {
         return None;
     }
-    // A member that has never responded has no `lastSeen`.
-    let before = before.filter(|before| before.version.is_some())?;
-    before.last_seen.clone().or_else(|| Some(Time(truncate_to_seconds(now))))
+    let before = before?;
+    let has_responded = before.version.is_some();
+    before.last_seen.clone().or_else(|| has_responded.then(|| Time(truncate_to_seconds(now))))
 }
 
 /// Returns an updated copy of the status entry `member`, for use when the member list cannot be read because quorum is

@@ -6,10 +6,10 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::json;
 
-use super::conditions::MEMBER_START_TIMEOUT;
+use super::conditions::{MEMBER_START_TIMEOUT, placement::step_to_spread_members};
 use crate::{
     api::{
-        AVAILABLE, CERTIFICATES_VALID, DEGRADED, EtcdClusterStatus, Need, NextStep,
+        AVAILABLE, CERTIFICATES_VALID, DEGRADED, EtcdClusterStatus, MEMBERS_SPREAD, Need, NextStep,
         PAUSED_ANNOTATION, PROGRESSING, READY, REASON_RESTORE_REJECTED, StepAction, StepLoss,
     },
     cluster::defaults::{
@@ -53,6 +53,11 @@ pub(super) fn find_steps(
         let found = steps_for_failing_upgrade_backup(observed).into_iter();
         let found = found.chain(step_for_unschedulable_pod(desired, observed, now));
         steps.extend(found.map(|it| it.for_reason(reason)));
+    }
+    let find = |kind, status| conditions.iter().find(|it| it.type_ == kind && it.status == status);
+    if let Some(crowded) = find(READY, "True").and(find(MEMBERS_SPREAD, "False")) {
+        let step = step_to_spread_members(desired, observed).filter(|_| !desired.paused);
+        steps.extend(step.map(|it| it.for_reason(&crowded.reason)));
     }
     steps.into_iter().map(with_bounded_text).collect()
 }

@@ -15,17 +15,26 @@ use crate::{
 /// Covers the old pod's grace period and the new pod's start.
 const RESTART_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
 
-/// A change outlasts an outage, but not a stop or a restore.
+/// A change outlasts an outage, but not a stop. Only its goal outlasts a restore or a quorum recovery, which remove voters
+/// outside the membership procedure.
 pub(super) fn membership_change(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
 ) -> Option<MembershipChange> {
-    if observed.membership.members().is_some() {
-        return plan.membership_change.clone();
+    let recorded = observed.status.membership_change.as_ref();
+    let goal = || {
+        let tolerance = recorded.map(|it| it.tolerance).or(observed.status.failure_tolerance)?;
+        Some(MembershipChange { tolerance, ..MembershipChange::default() })
+    };
+    if matches!(plan.waiting, Some(Waiting::Restoring { .. })) {
+        return goal();
     }
-    let goes_on = desired.size > 0 && !matches!(plan.waiting, Some(Waiting::Restoring { .. }));
-    observed.status.membership_change.clone().filter(|_| goes_on)
+    let Some(members) = observed.membership.members() else {
+        return recorded.filter(|_| desired.size > 0).cloned();
+    };
+    let is_short = members.len() < desired.size as usize;
+    plan.membership_change.clone().or_else(|| goal().filter(|_| is_short))
 }
 
 /// Returns the restart of a healthy member, from its pod's deletion until it is back, has failed or is late.

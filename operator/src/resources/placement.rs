@@ -22,22 +22,27 @@ pub struct PreferredPlace {
     pub avoided_nodes: Vec<String>,
     /// The names of the member pods in the avoided zones.
     pub avoided_pods: Vec<String>,
+    /// The nodes whose kubelet does not start pods.
+    pub failed_nodes: Vec<String>,
 }
 
 impl PreferredPlace {
+    /// The scheduler scales the best node's score to the maximum, so a term with a small weight decides only if no node
+    /// matches the stricter terms before it.
     fn node_affinity_terms(&self) -> Vec<Value> {
         let zones = [("In", &self.zones), ("NotIn", &self.avoided_zones)].into_iter();
         let zones = zones.filter(|(_, zones)| !zones.is_empty());
         let zones = zones.map(|(is, it)| json!({"key": ZONE_LABEL, "operator": is, "values": it}));
-        // A requirement on a field takes only one value.
-        let avoid = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
-        let lists: [(_, Vec<_>); 2] = [
-            ("matchExpressions", zones.collect()),
-            ("matchFields", self.avoided_nodes.iter().map(avoid).collect()),
+        let nodes = [self.avoided_nodes.as_slice(), &self.failed_nodes].concat();
+        let mut preferences = vec![
+            node_selector_term(zones.collect(), &nodes),
+            node_selector_term(Vec::new(), &nodes),
+            node_selector_term(Vec::new(), &self.failed_nodes),
         ];
-        let preference: Value = lists.into_iter().filter(|(_, it)| !it.is_empty()).collect();
-        let is_needed = preference != json!({});
-        Vec::from_iter(is_needed.then(|| json!({"weight": 100, "preference": preference})))
+        preferences.retain(|it| *it != json!({}));
+        preferences.dedup();
+        let weighted = preferences.iter().zip([100, 10, 1]);
+        weighted.map(|(it, weight)| json!({"weight": weight, "preference": it})).collect()
     }
 
     fn anti_affinity_terms(&self) -> Vec<Value> {
@@ -47,6 +52,14 @@ impl PreferredPlace {
         let count = if self.avoided_pods.is_empty() { 0 } else { TERMS_AGAINST_AVOIDED_ZONES };
         vec![json!({"weight": 100, "podAffinityTerm": term}); count]
     }
+}
+
+fn node_selector_term(expressions: Vec<Value>, avoided_nodes: &[String]) -> Value {
+    // A requirement on a field takes only one value.
+    let avoid = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
+    let fields = avoided_nodes.iter().map(avoid).collect();
+    let lists = [("matchExpressions", expressions), ("matchFields", fields)];
+    lists.into_iter().filter(|(_, it)| !it.is_empty()).collect()
 }
 
 /// Makes the StatefulSet `set` prefer `place`, instead of the place that it preferred before.

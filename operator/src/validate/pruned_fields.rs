@@ -10,7 +10,7 @@ use crate::api::{EtcdCluster, SpecError};
 ///
 /// The nested fields are newer than their parents, so a CRD can lack them alone. A parent precedes its fields. Fields
 /// that every CRD has are not listed, so that the user can still remove them while an older CRD is installed.
-const FIELDS_RESTORED_IF_PRUNED: [&str; 28] = [
+const FIELDS_RESTORED_IF_PRUNED: [&str; 29] = [
     "tls",
     "networkPolicy",
     "backup",
@@ -23,6 +23,7 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 28] = [
     "backup.identitySecretRef",
     "backup.continuous",
     "backup.compression",
+    "backup.resources",
     "backup.store.azure.account",
     "backup.store.azure.serviceAccountName",
     "backup.store.gcs.serviceAccountName",

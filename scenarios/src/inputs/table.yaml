@@ -134,6 +134,8 @@ fields:
   backup.schedule: {valid: ["* * * * *", "*/3 * * * *", "0 */6 * * *"], invalid: [every hour], odds: 0.4, latent: true}
   backup.drill: {valid: ["*/4 * * * *"], invalid: [weekly on Sunday], needs: [backup.schedule], latent: true}
   backup.compression: {valid: [Zstd, Disabled], invalid: [Gzip], odds: 0.15, latent: true}
+  backup.resources.requests: {valid: [{cpu: 200m, memory: 256Mi}], odds: 0.05, latent: true}
+  backup.resources.limits: {valid: [{memory: 1Gi}], invalid: [{memory: plenty}], odds: 0.05, latent: true}
   backup.maxAge: {valid: [2m, 13h], invalid: [old], needs: [backup.schedule], latent: true}
   backup.keep.last: {valid: [1, 3], needs: [backup.schedule], odds: 0.1, latent: true}
   backup.keep.daily: {valid: [0, 2], needs: [backup.schedule], latent: true}
@@ -258,6 +260,7 @@ exemptions:
   bootstrap.restore.dataDir: >-
     the restore pod reads etcd's write-ahead log from a volume, and simulated members keep their log in memory
   resources.claims: the simulated scheduler has no dynamic resource allocation
+  backup.resources.claims: the simulated scheduler has no dynamic resource allocation
 
 annotations:
   etcd.etcd.io/paused: {valid: ["true"], odds: 0.25, may_block_progress: true}

@@ -23,8 +23,8 @@ use crate::{
     resources::backup::{
         agent_keys::mount_decryption_keys,
         agent_pod::{
-            BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
-            resources_with_room_for_snapshot, with_pull_policy,
+            BackupPodInputs, backup_pod, backup_pod_name, backup_pod_resources,
+            legacy_backup_pod_name, resources_with_room_for_snapshot, with_pull_policy,
         },
         image_check::add_etcdutl_check_container,
     },
@@ -122,8 +122,9 @@ impl BackupContext {
         let namespace = backup.namespace().unwrap_or_default();
         let name = backup_pod_name(&backup.name_any(), attempt.number);
         let pods = self.namespaced_api(&namespace);
-        let is_new =
-            create_agent_pod_if_absent(&pods, pod, &effective.cluster.spec.resources).await;
+        let spec = &effective.cluster.spec;
+        let given = spec.backup.as_ref().and_then(|it| it.resources.as_ref());
+        let is_new = create_agent_pod_if_absent(&pods, pod, given.unwrap_or(&spec.resources)).await;
         if is_new.map_err(wrap_kube_error("create the backup pod"))? {
             info!(namespace, pod = name, member = attempt.member, "backing up");
             return Ok(attempt.store.clone());
@@ -161,7 +162,10 @@ impl BackupContext {
             member: identity.ordinal_of_name(&attempt.member).unwrap_or_default(),
             store: &attempt.store,
             template: &cluster.spec.pod_template,
-            resources: &resources_with_room_for_snapshot(&cluster.spec.resources, size),
+            resources: &resources_with_room_for_snapshot(
+                &backup_pod_resources(&cluster.spec),
+                size,
+            ),
             tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
             more: [arguments::optional_backup_args(backup, effective, attempt), spare, preflight]
                 .concat(),

@@ -13,10 +13,10 @@ use super::{
     agents::is_agent_running, backup_record::LatestBackup, stored_backups::LatestBackupByStore,
 };
 use crate::{
-    api::{BackupStatus, EtcdBackup},
+    api::{BackupStatus, EtcdBackup, EtcdCluster},
     cluster::identity::ClusterIdentity,
     k8s::{indexed_store::IndexedStore, time::truncate_to_seconds},
-    observe::LogArchiverPodView,
+    observe::{LogArchiverPodView, approved_predecessor_uid},
     resources::backup::agent_pod::source_cluster_of_backup_pod,
 };
 
@@ -170,6 +170,22 @@ impl LatestBackupTracker {
             latest = LatestBackup { failing, upgrades, deleted, before_removal, ..empty };
         }
         Some(latest)
+    }
+
+    /// Returns the cluster whose volumes `cluster` has adopted, as `NAMESPACE/NAME/UID`, while the latest backup in the
+    /// store is still one of that cluster.
+    pub(super) fn predecessor_with_latest_backup(
+        &self,
+        cluster: &EtcdCluster,
+        identity: &ClusterIdentity,
+    ) -> Option<String> {
+        let uid = approved_predecessor_uid(cluster, identity)?.to_owned();
+        let earlier = ClusterIdentity { uid, ..identity.clone() }.namespace_name_and_uid();
+        let store = &cluster.spec.backup.as_ref()?.store;
+        let known = self.lock();
+        let latest = known.clusters.get(&identity.key())?;
+        let is_in_store = latest.store_url == Some(store.url(store.prefix()));
+        latest.cluster.clone().filter(|it| is_in_store && *it == earlier)
     }
 
     /// Returns the cluster's latest backup that can be restored by name, because its EtcdBackup still exists. A backup

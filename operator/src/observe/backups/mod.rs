@@ -43,6 +43,8 @@ pub struct ObservedBackupState {
     /// The time at which the most recently started scheduled backup was due.
     pub scheduled: Option<Timestamp>,
     pub latest: Option<LatestBackup>,
+    /// The cluster whose volumes were adopted, as `NAMESPACE/NAME/UID`, until this one has a backup of its own.
+    pub predecessor: Option<String>,
     /// Whether `latest` is in another store, or from before an in-place restore or a quorum recovery.
     pub is_latest_unusable: bool,
     /// If `is_latest_unusable`, the name and time of the latest backup of the current data in the configured store.
@@ -113,6 +115,7 @@ impl ObservedBackupState {
             log,
             options,
             since: created,
+            predecessor: tracker.predecessor_with_latest_backup(cluster, identity),
             scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
             is_upgrade_backup_repeated: before_upgrade.as_ref().is_some_and(|it| it.is_repeat),
             before_upgrade: before_upgrade.map(|it| it.name),

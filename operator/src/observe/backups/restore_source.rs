@@ -25,7 +25,7 @@ use crate::{
     },
     cluster::{
         desired::{Desired, RestoreSource},
-        identity::{ClusterIdentity, DRILL_ANNOTATION, RESTORE_ANNOTATION},
+        identity::{DRILL_ANNOTATION, RESTORE_ANNOTATION},
     },
     error::error_chain_to_string,
     k8s::lookup::find_by_name,
@@ -79,11 +79,11 @@ fn with_decryption_keys(
 /// Used to estimate the disk space and the etcd version that the restore needs.
 fn nearest_full_backup<'a>(
     backups: &'a [EtcdBackup],
-    identity: &ClusterIdentity,
+    cluster: &str,
     target: Option<RestoreTarget>,
 ) -> Option<&'a EtcdBackupStatus> {
-    let name = Some(identity.namespace_name_and_uid());
-    let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
+    let statuses = backups.iter().filter_map(|it| it.status.as_ref());
+    let own = statuses.filter(|it| it.cluster.as_deref() == Some(cluster));
     let completed = |it: &&EtcdBackupStatus| it.completed.as_ref().map(|it| it.0);
     let own = own.filter(|it| completed(it).is_some());
     let before = own.clone().filter(|it| match target {
@@ -278,12 +278,17 @@ impl RestoreRequestResolver<'_> {
             return Err(why.to_owned().into());
         };
         let backups = self.list_backups_created_by_operator().await?;
-        let base = nearest_full_backup(&backups, &self.desired.identity, to);
+        let (identity, tracker) = (&self.desired.identity, &self.stores.latest_backups);
+        // Adopted volumes continue their cluster's history.
+        let earlier = tracker.predecessor_with_latest_backup(self.cluster, identity);
+        let cluster =
+            earlier.filter(|_| to.is_none()).unwrap_or_else(|| identity.namespace_name_and_uid());
+        let base = nearest_full_backup(&backups, &cluster, to);
         let mut statuses = backups.iter().filter_map(|it| it.status.as_ref());
         let encrypts = options.encryption.is_some() || options.identity_secret_ref.is_some();
         Ok(RestoreSource {
             store: options.store.clone(),
-            cluster: self.desired.identity.namespace_name_and_uid(),
+            cluster,
             backup: name.to_owned(),
             to,
             size: base.and_then(|it| it.size),
@@ -444,6 +449,7 @@ impl RestoreRequestResolver<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::identity::ClusterIdentity;
 
     #[test]
     fn a_target_has_a_size_with_or_without_an_earlier_backup() {
@@ -459,7 +465,10 @@ mod tests {
             });
             serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
         });
-        let size = |to| nearest_full_backup(&backups, &identity, to).and_then(|it| it.size);
+        let size = |to| {
+            nearest_full_backup(&backups, &identity.namespace_name_and_uid(), to)
+                .and_then(|it| it.size)
+        };
         assert_eq!(size(Some(RestoreTarget::Revision(15))), Some(100));
         assert_eq!(size(None), Some(200));
         assert_eq!(size(Some(RestoreTarget::Revision(5))), Some(100));

@@ -45,7 +45,7 @@ pub(super) fn plan_backup_tasks(
     };
     let all = [
         next_restore_drill_task(desired, observed, plan, now),
-        task_to_stop_restore(observed, is_restoring),
+        task_to_stop_restore(observed, plan),
         task_to_discard_restored_data(desired, observed),
         pre_restore_backup_task(desired, observed, plan),
         removal_backup::pre_removal_backup_task(desired, observed),
@@ -66,10 +66,15 @@ fn is_repeat_premature(backups: &ObservedBackupState, observed: &Observed) -> bo
     backups.is_upgrade_backup_repeated && !observed.status.members.iter().all(|it| it.healthy)
 }
 
-/// Returns the task that stops the restore pod, if the user has withdrawn the restore request, or if an in-place restore
-/// has returned to `Pending`. The old members then accept writes, so the pod's download is outdated.
-fn task_to_stop_restore(observed: &Observed, is_restoring: bool) -> Option<Task> {
-    let is_pending = observed.restore_request.is_some() && !is_restoring;
+/// Returns the task that stops the restore pod, if its restore was withdrawn or waits again. The old members of an in-place
+/// restore then accept writes, so the pod's download is outdated.
+fn task_to_stop_restore(observed: &Observed, plan: &Plan) -> Option<Task> {
+    let is_pending = match plan.waiting {
+        Some(Waiting::Restoring { .. }) => false,
+        // The pod would keep a PVC that rules out the adoption.
+        Some(Waiting::EarlierCluster { .. }) => true,
+        _ => observed.restore_request.is_some(),
+    };
     let outdated = observed.restore.as_ref().filter(|_| is_pending).and_then(|it| it.pod.as_ref());
     let pod = observed.leftover_restore_pod.as_ref().or(outdated).filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })

@@ -180,8 +180,12 @@ pub(in crate::plan) fn delete_pvcs_created_before_choice(
 ) -> Option<EmptyClusterBootstrapStep> {
     let awaits_choice = matches!(plan.waiting, Some(Waiting::EarlierCluster { .. }))
         && observed.status.cluster_id.is_none();
-    let unused =
-        observed.claims.iter().filter(|(_, it)| !it.terminating && can_delete_pvc(desired, it));
+    // Without a configuration file, no member has started from the PVC of a restore.
+    let is_for_restore = observed.restore.is_some() && observed.config.is_none();
+    let unused = observed.claims.iter().filter(|(_, it)| {
+        !it.terminating
+            && (can_delete_pvc(desired, it) || is_for_restore && is_own_and_unused(desired, it))
+    });
     let ordinals: Vec<u32> = unused.map(|(ordinal, _)| *ordinal).collect();
     (awaits_choice && !ordinals.is_empty())
         .then_some(EmptyClusterBootstrapStep::DeleteClaims { ordinals })
@@ -189,10 +193,14 @@ pub(in crate::plan) fn delete_pvcs_created_before_choice(
 
 /// Whether the operator created the PVC for this bootstrap, and nothing suggests that a member has used it.
 fn can_delete_pvc(desired: &Desired, claim: &ClaimView) -> bool {
+    claim.first_seed.is_some() && is_own_and_unused(desired, claim)
+}
+
+fn is_own_and_unused(desired: &Desired, claim: &ClaimView) -> bool {
     let identity = &desired.identity;
     let is_adopted = !identity.data_volume_name().ends_with(identity.short_uid());
     let has_data = claim.data_of.is_some() || claim.restored.is_some();
-    claim.first_seed.is_some() && !is_adopted && !has_data
+    !is_adopted && !has_data
 }
 
 fn has_member_labels(seed: &DataDirSeedPodView) -> bool {

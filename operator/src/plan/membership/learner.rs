@@ -91,6 +91,9 @@ pub(super) fn why_learner_has_no_room(
     {
         return Some(format!("it gave way to {}", cluster.desired.identity.member_name(voter)));
     }
+    if let Some(node) = vacancy::failed_node_of(observed.pods.get(&ordinal)?, now) {
+        return Some(format!("the kubelet on node {node} does not respond"));
+    }
     // A pod on a terminating PVC is its predecessor's, and is about to be recreated.
     let pod = observed.pods.get(&ordinal).filter(|it| it.is_unschedulable() && !it.terminating)?;
     let is_late = now.duration_since(pod.created?) >= SCHEDULING_TIMEOUT;

@@ -105,8 +105,8 @@ impl<'a> Spread<'a> {
         match (0..desired.size).find(gets_new_volume) {
             Some(next) => {
                 let goal = combine(self.goal, current_tolerance(self.cluster), u32::max);
-                // Also a cluster that grows again after a restore, or was never spread, should survive a zone.
-                let zones = Some(u32::from(desired.size >= 3));
+                // Also a cluster that was never spread should survive a zone, unless that may take a shared node.
+                let zones = Some(u32::from(desired.size >= 3 && goal.nodes < 2));
                 let goal = combine(goal, FailureTolerance { nodes: 0, zones }, u32::max);
                 self.staying.places_to_avoid(&desired.identity, next, goal)
             }

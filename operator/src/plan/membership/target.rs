@@ -10,7 +10,7 @@ use super::{
     deleted_claim::{has_member_lost_volume, is_claim_deleted},
     downtime,
     spread::Spread,
-    steps, surplus,
+    steps, surplus, vacancy,
 };
 use crate::{
     etcd::Member,
@@ -92,7 +92,10 @@ pub(in crate::plan) fn choose_target<'a>(
             false => Ok(None),
         },
         vacancy: (needs_member && !cluster.has_learners()).then(|| cluster.lowest_free_ordinal()),
-        place: spread.preferred_place(replaced.is_some_and(|it| it.why == Departure::Misplaced)),
+        place: PreferredPlace {
+            failed_nodes: vacancy::failed_nodes(cluster, now),
+            ..spread.preferred_place(replaced.is_some_and(|it| it.why == Departure::Misplaced))
+        },
         spread,
     }
 }
@@ -212,7 +215,10 @@ fn misplaced_voter<'a>(
 ) -> Option<Leaver<'a>> {
     let size = cluster.desired.size;
     let ordinal = spread.misplaced_voter().filter(|_| cluster.has_every_ordinal())?;
-    let is_blocked = cluster.recorded_unscheduled_ordinal() == Some(size)
+    // The pod of a removed member keeps its node until the members above it have left.
+    let has_gap = !cluster.members.contains_key(&size) && cluster.highest_ordinal() > Some(size);
+    let is_blocked = has_gap
+        || cluster.recorded_unscheduled_ordinal() == Some(size)
         || cluster.voters().any(|it| it.0 == size) && spread.is_spare_in_the_way_of(ordinal);
     let member = cluster.members.get(&ordinal).filter(|_| !is_blocked)?;
     Some(Departure::Misplaced.of((ordinal, member)))

@@ -6,6 +6,8 @@
 //!
 //! Invariant: a new member yields. It gives up a node that a voter may need, and delays neither a repair nor a restart.
 
+use std::collections::BTreeSet;
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
@@ -27,6 +29,11 @@ use crate::{
 /// A PVC that is this much older than its pod was bound for an earlier pod, perhaps to a node that a voter now has.
 const MAX_CANDIDATE_PVC_HEAD_START: SignedDuration = SignedDuration::from_secs(10);
 
+/// A working kubelet reports a new pod within seconds.
+const KUBELET_REPORT_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+
+const MAX_FAILED_NODES: usize = 8;
+
 const RELAXED_RULE_ADVICE: &str = "The other members keep their anti-affinity until they restart, which \
     waits for a maintenance window. To start now, approve maintenance-approved-at";
 
@@ -34,6 +41,24 @@ const RELAXED_RULE_ADVICE: &str = "The other members keep their anti-affinity un
 pub(super) fn candidate(cluster: &ClusterWithKnownMembers<'_>, target: &Target<'_>) -> Option<u32> {
     let unscheduled = cluster.recorded_unscheduled_ordinal();
     target.vacancy.filter(|it| target.down.is_some() || unscheduled == Some(*it))
+}
+
+/// Returns the node of `pod` if its kubelet does not respond. A pod that tolerates every taint is scheduled even there.
+pub(super) fn failed_node_of(pod: &PodView, now: Timestamp) -> Option<&String> {
+    let is_late = now.duration_since(pod.awaits_kubelet_since?) >= KUBELET_REPORT_TIMEOUT;
+    pod.node.as_ref().filter(|_| is_late)
+}
+
+fn recorded_failed_nodes<'a>(cluster: &ClusterWithKnownMembers<'a>) -> &'a [String] {
+    cluster.observed.status.membership_change.as_ref().map_or(&[], |it| &it.failed_nodes)
+}
+
+/// Returns the nodes that have not started a pod during this change.
+pub(super) fn failed_nodes(cluster: &ClusterWithKnownMembers<'_>, now: Timestamp) -> Vec<String> {
+    let recorded = recorded_failed_nodes(cluster);
+    let current = cluster.observed.pods.values().filter_map(|it| failed_node_of(it, now));
+    let nodes: BTreeSet<&String> = recorded.iter().chain(current).collect();
+    nodes.into_iter().take(MAX_FAILED_NODES).cloned().collect()
 }
 
 /// Returns the number of pods: one for each member, and the candidate unless it has to yield or to be recreated.
@@ -67,6 +92,7 @@ pub(super) fn is_blank(
                 || last_exit_cause(pod) == Some(ExitCause::NoConfiguration));
         is_unused
             && !pod.terminating
+            && failed_node_of(pod, now).is_none()
             && !template::differs_from_stateful_set_template(observed, pod)
     };
     observed.pods.get(&ordinal).is_none_or(is_pod_blank)
@@ -135,7 +161,10 @@ pub(super) fn why_member_cannot_join(
         return Some(waiting);
     }
     if cluster.recorded_unscheduled_ordinal() == Some(ordinal) {
-        let has_node = observed.pods.get(&ordinal).is_some_and(|it| it.node.is_some());
+        let has_node = observed.pods.get(&ordinal).is_some_and(|pod| {
+            let has_failed = |it| recorded_failed_nodes(cluster).contains(it) && !pod.has_run();
+            pod.node.as_ref().is_some_and(|it| !has_failed(it))
+        });
         let has_volume =
             observed.claims.get(&ordinal).is_some_and(ClaimView::has_persistent_volume);
         let has_place = has_node && has_volume && is_blank(cluster, ordinal, now);

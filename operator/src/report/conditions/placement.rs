@@ -9,7 +9,7 @@ use kube::core::{Selector, SelectorExt};
 
 use super::new_condition;
 use crate::{
-    api::{FailureTolerance, MEMBERS_SPREAD},
+    api::{FailureTolerance, MEMBERS_SPREAD, NextStep, StepAction, StepLoss},
     observe::{Observed, parse_member_id},
     plan::placement::{
         FailureDomain::{self, Node, Zone},
@@ -76,14 +76,35 @@ pub(super) fn members_spread_condition(
         Some(new_condition(MEMBERS_SPREAD, false, reason, message))
     };
     let spread = |message| Some(new_condition(MEMBERS_SPREAD, true, "Spread", message));
-    match (tolerance.nodes, tolerance.zones) {
-        (0, _) => crowded(Node, "MajorityOnOneNode"),
-        (_, Some(0)) => crowded(Zone, "MajorityInOneZone"),
-        (_, Some(_)) => spread("quorum survives the failure of any one node or zone"),
-        (_, None) => {
+    match (FailureDomain::with_majority(tolerance), tolerance.zones) {
+        (Some(Node), _) => crowded(Node, "MajorityOnOneNode"),
+        (Some(Zone), _) => crowded(Zone, "MajorityInOneZone"),
+        (None, Some(_)) => spread("quorum survives the failure of any one node or zone"),
+        (None, None) => {
             spread("quorum survives the failure of any one node. The nodes' zones are unknown")
         }
     }
+}
+
+fn largest_crowd(observed: &Observed, voters: &[u32], domain: FailureDomain) -> Option<Vec<u32>> {
+    let place = |ordinal: &u32| domain.of_pod(observed, *ordinal);
+    let beside = |one| voters.iter().copied().filter(|it| place(it) == place(one)).collect();
+    voters.iter().map(beside).max_by_key(Vec::len)
+}
+
+/// Returns the step that moves a member away from the node or zone with a majority, once there are enough other places.
+pub(in crate::report) fn step_to_spread_members(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<NextStep> {
+    let voters = placed_voters(desired, observed).filter(|it| is_settled(desired, observed, it))?;
+    let domain = FailureDomain::with_majority(tolerance_of(observed, &voters))?;
+    let moves = Placement::new(observed, voters.iter().copied().map(Some)).moves_to_survive(domain);
+    let (identity, last) = (&desired.identity, *largest_crowd(observed, &voters, domain)?.last()?);
+    let goal = format!("move {} to another {}", identity.member_name(last), domain.noun());
+    let deletion = StepAction::delete("pvc", identity.pvc_name(last));
+    let can_help = moves <= observed.free_places && describe_ineffective_rule(desired).is_none();
+    can_help.then(|| NextStep::new(goal, StepLoss::OneCopy, [deletion]))
 }
 
 fn describe_crowded_domain(
@@ -93,13 +114,9 @@ fn describe_crowded_domain(
     domain: FailureDomain,
 ) -> Option<String> {
     let identity = &desired.identity;
-    let beside = |ordinal: &u32| {
-        let place = domain.of_pod(observed, *ordinal);
-        voters.iter().filter(|it| domain.of_pod(observed, **it) == place).collect::<Vec<_>>()
-    };
-    let crowd = voters.iter().map(beside).max_by_key(Vec::len)?;
-    let (last, noun) = (**crowd.last()?, domain.noun());
-    let names: Vec<String> = crowd.iter().map(|it| identity.member_name(**it)).collect();
+    let crowd = largest_crowd(observed, voters, domain)?;
+    let (last, noun) = (*crowd.last()?, domain.noun());
+    let names: Vec<String> = crowd.iter().map(|it| identity.member_name(*it)).collect();
     let remedy = if is_settled(desired, observed, voters) {
         format!(
             "The operator does not move members by itself. Provide a {noun} without members, then \

@@ -245,6 +245,7 @@ fn nested_fields_pruned_by_an_old_crd_are_restored() {
     let old = json!({"tls": {}, "networkPolicy": {}, "backup": {"store": {"s3": s3}}});
     for (path, value) in [
         ("backup.compression", json!("Zstd")),
+        ("backup.resources", json!({"requests": {"cpu": "1"}})),
         ("backup.store.s3.checksums", json!(false)),
         ("networkPolicy.clientsFrom", json!([{"podSelector": {}}])),
         ("options.compactHashCheck", json!(false)),

@@ -1,4 +1,4 @@
-//! The options that restore a new cluster from the database file on a learner's or former member's PVC.
+//! The options that restore a new cluster from the database file of a learner, a former member or an external member.
 
 use super::{
     deleted_pvc::{SAVE_DATA_FIRST_HINT, option_to_restore_saved_file},
@@ -53,6 +53,22 @@ pub(super) fn option_to_restore_from_former_member(
             .with_actions([Need::RestoredCopy.action_for(identity.member_name(ordinal))])
         })
     })
+}
+
+/// Returns an option if an external member may hold the last copy of the data. The operator cannot read its disk.
+pub(super) fn option_to_restore_from_external_member(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> Option<RecoveryOption> {
+    let name = &observed.external_members_in_status(identity).min_by_key(|it| it.learner)?.name;
+    let step = "restore the file member/snap/db in its data directory into an EtcdCluster with \
+        another name (spec.bootstrap.restore.file)";
+    let option = RecoveryOption::new(
+        format!("use the disk of the external member {name}"),
+        "it may hold newer data than any backup",
+        [Step::Manual(step.to_owned())],
+    );
+    Some(option.with_actions([Need::RestoredCopy.action_for(name)]))
 }
 
 /// Returns the steps that restore the database file of member `id` from the PVC with this ordinal.

@@ -3,7 +3,10 @@
 use jiff::Timestamp;
 
 use super::{
-    database_file::{option_to_restore_from_former_member, option_to_restore_from_learner},
+    database_file::{
+        option_to_restore_from_external_member, option_to_restore_from_former_member,
+        option_to_restore_from_learner,
+    },
     external_members::warning_to_stop_external_members,
     render::{Advice, RecoveryOption, Step},
     restore_request::{restore_request_for_current_outage, restore_request_for_latest_backup},
@@ -45,7 +48,8 @@ pub(super) fn advice_for_total_loss(
     };
     let Some(learner) = learner else {
         let is_unused = has_no_member_ever_responded(observed);
-        let former = option_to_restore_from_former_member(identity, observed);
+        let former = option_to_restore_from_external_member(identity, observed)
+            .or_else(|| option_to_restore_from_former_member(identity, observed));
         let has_restore_failed =
             observed.status.restore.as_ref().is_some_and(|it| it.phase != RestorePhase::Completed);
         let has_no_source = former.is_none() && (!has_backup || has_restore_failed);
@@ -128,7 +132,10 @@ fn best_restore_after_total_loss(
         return (what, request(target));
     }
     let Some(latest) = restore_request_for_latest_backup(observed, now) else {
-        return ("restore an EtcdBackup".to_owned(), None);
+        return match observed.backups.as_ref().and_then(|it| it.predecessor.as_ref()) {
+            Some(_) => (RESTORE_LATEST.to_owned(), request(LATEST_RESTORE_TARGET)),
+            None => ("restore an EtcdBackup".to_owned(), None),
+        };
     };
     if is_newest_archived_revision_known(observed) {
         let revision = highest_revision_in_backup_store(observed);

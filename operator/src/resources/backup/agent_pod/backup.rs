@@ -45,7 +45,6 @@ pub(crate) struct BackupPodInputs<'a> {
     pub store: &'a Store,
     /// The cluster's `spec.podTemplate`.
     pub template: &'a PodTemplate,
-    /// The members' resource requests and limits.
     pub resources: &'a ResourceRequirements,
     /// The name of the Secret with the client certificate, if the members serve TLS.
     pub tls: Option<String>,

@@ -9,7 +9,7 @@ mod restore;
 
 pub(crate) use super::agent_template::{AGENT_CONTAINER, resources_with_room_for_snapshot};
 pub(crate) use super::agent_template::{
-    is_istio_label, never_passing_readiness_gates, pod_without_default_resource_requests,
+    backup_pod_resources, is_istio_label, never_passing_readiness_gates, pod_with_given_requests,
 };
 pub(crate) use backup::{
     BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,

@@ -14,9 +14,9 @@ use kube::core::{Expression, Selector, SelectorExt};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{PodMetadata, PodTemplate},
+    api::{EtcdClusterSpec, PodMetadata, PodTemplate},
     cluster::identity::ClusterIdentity,
-    k8s::quantity::max_quantity,
+    k8s::quantity::{max_quantity, min_quantity},
     resources::pod::ETCD_CONTAINER,
 };
 
@@ -35,6 +35,8 @@ const NEVER_PASSING_READINESS_GATE: &str = "etcd.etcd.io/member";
 const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
 
 const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
+
+const DEFAULT_AGENT_REQUESTS: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "128Mi")];
 
 pub(crate) fn never_passing_readiness_gates() -> Value {
     json!([{"conditionType": NEVER_PASSING_READINESS_GATE}])
@@ -219,38 +221,54 @@ pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}))
 }
 
-/// Returns the resources of a backup agent container. They are copied from the members, so a LimitRange that accepts
-/// the members also accepts the agent. As in Kubernetes, a missing request defaults to the limit.
-pub(super) fn agent_resources(member_resources: &ResourceRequirements) -> Value {
-    let limits = member_resources.limits.clone().unwrap_or_default();
-    let requests = member_resources.requests.clone().unwrap_or_default();
-    let of_members = |name: &str| requests.get(name).or_else(|| limits.get(name)).cloned();
-    let defaults = [("cpu", "100m"), ("memory", "128Mi")];
-    let requested = defaults
-        .map(|(name, default)| (name, of_members(name).unwrap_or(Quantity(default.to_owned()))));
-    let disk = requests.get(EPHEMERAL_STORAGE).map(|it| (EPHEMERAL_STORAGE, it.clone()));
-    let requested = requested.into_iter().chain(disk);
+/// Returns the resources of an agent container. As in Kubernetes, a missing request defaults to the limit.
+pub(super) fn agent_resources(resources: &ResourceRequirements) -> Value {
+    let requested = DEFAULT_AGENT_REQUESTS.map(|(name, default)| {
+        (name, effective_request(resources, name).cloned().unwrap_or(Quantity(default.to_owned())))
+    });
+    let disk = resources.requests.as_ref().and_then(|it| it.get(EPHEMERAL_STORAGE));
+    let requested = requested.into_iter().chain(disk.map(|it| (EPHEMERAL_STORAGE, it.clone())));
+    let limits = resources.limits.clone().unwrap_or_default();
     json!({"requests": requested.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
-/// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
-/// Returns `None` if `pod` has no default requests, because `member_resources` sets both CPU and memory.
-pub(crate) fn pod_without_default_resource_requests(
-    pod: &Value,
-    member_resources: &ResourceRequirements,
-) -> Option<Value> {
-    let own = [&member_resources.requests, &member_resources.limits].map(|it| it.iter().flatten());
-    let own: Vec<_> = own.into_iter().flatten().map(|(name, _)| name).collect();
-    let defaults = ["cpu", "memory"].into_iter();
-    let defaults: Vec<_> = defaults.filter(|name| !own.iter().any(|it| it == name)).collect();
-    let mut pod = pod.clone();
-    for field in ["initContainers", "containers"] {
-        let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
-        for requests in containers.filter_map(|it| it["resources"]["requests"].as_object_mut()) {
-            requests.retain(|name, _| !defaults.contains(&name.as_str()));
+fn effective_request<'a>(resources: &'a ResourceRequirements, name: &str) -> Option<&'a Quantity> {
+    [&resources.requests, &resources.limits].into_iter().find_map(|it| it.as_ref()?.get(name))
+}
+
+/// Returns `spec.backup.resources`, or else the members' resources with small requests. A backup pod must fit beside a
+/// member that fills its node.
+pub(crate) fn backup_pod_resources(spec: &EtcdClusterSpec) -> ResourceRequirements {
+    if let Some(own) = spec.backup.as_ref().and_then(|it| it.resources.clone()) {
+        return own;
+    }
+    let mut resources = spec.resources.clone();
+    for (name, default) in DEFAULT_AGENT_REQUESTS {
+        if let Some(request) = effective_request(&spec.resources, name) {
+            let request = min_quantity(request, &Quantity(default.to_owned())).clone();
+            resources.requests.get_or_insert_default().insert(name.to_owned(), request);
         }
     }
-    (!defaults.is_empty()).then_some(pod)
+    resources
+}
+
+/// Returns `pod` with exactly the CPU and memory requests in `given`, so that the namespace's defaults apply to the
+/// others. Returns `None` if that changes nothing.
+pub(crate) fn pod_with_given_requests(pod: &Value, given: &ResourceRequirements) -> Option<Value> {
+    let mut changed = pod.clone();
+    let spec = changed["spec"].as_object_mut()?.iter_mut();
+    let lists =
+        spec.filter(|(field, _)| ["initContainers", "containers"].contains(&field.as_str()));
+    let containers = lists.filter_map(|(_, it)| it.as_array_mut()).flatten();
+    for requests in containers.filter_map(|it| it["resources"]["requests"].as_object_mut()) {
+        for (name, _) in DEFAULT_AGENT_REQUESTS {
+            match effective_request(given, name) {
+                Some(request) => requests.insert(name.to_owned(), json!(request)),
+                None => requests.remove(name),
+            };
+        }
+    }
+    (changed != *pod).then_some(changed)
 }
 
 /// Returns `member_resources` with enough ephemeral storage for a backup pod to hold `snapshot_size` bytes. Otherwise

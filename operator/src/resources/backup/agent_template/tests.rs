@@ -172,9 +172,19 @@ fn member_anti_affinity_does_not_select_backup_pod() {
     assert!(source_cluster_of_backup_pod(&earlier).is_some(), "a pod of an earlier release");
 }
 
-/// A LimitRange checks requests and limits against its minimums, and against each other.
 #[test]
-fn containers_inherit_member_resources() {
+fn backup_pods_have_small_requests_unless_the_spec_sets_their_resources() {
+    let of = |spec| json!(backup_pod_resources(&serde_json::from_value(spec).expect("a spec")));
+    let members = json!({"requests": {"cpu": "50m"}, "limits": {"memory": "9Gi"}});
+    let small = json!({"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "9Gi"}});
+    assert_eq!(of(json!({"resources": members})), small);
+    let own = json!({"requests": {"cpu": "2"}});
+    let backup = json!({"store": {"volume": {"claimName": "b"}}, "resources": own});
+    assert_eq!(of(json!({"resources": members, "backup": backup})), own);
+}
+
+#[test]
+fn containers_get_the_given_resources() {
     let requests = json!({"cpu": "1", "memory": "2Gi"});
     let limits = json!({"cpu": "2", "memory": "4Gi"});
     for (resources, expected) in [
