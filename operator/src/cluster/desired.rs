@@ -59,6 +59,8 @@ pub struct Desired {
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
+    /// Whether the spec has `bootstrap.join`, so that the disks of external members may have the data.
+    pub is_migrated: bool,
     /// The etcd version that the spec requests, while the change to that version must wait. The `version` field holds
     /// the running version in the meantime.
     pub postponed_version: Option<EtcdVersion>,

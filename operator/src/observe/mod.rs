@@ -246,6 +246,7 @@ pub struct PodView {
     pub terminating: bool,
     /// The end of the grace period, if the pod is being deleted gracefully.
     pub gone_by: Option<Timestamp>,
+    pub stateful_set_revision: Option<String>,
     /// When the pod was scheduled, if its kubelet has not reported on it yet.
     pub awaits_kubelet_since: Option<Timestamp>,
     /// Whether the etcd container is running.

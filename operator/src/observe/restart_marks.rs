@@ -8,7 +8,7 @@ use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
 use kube::ResourceExt;
 
 use super::Observed;
-use crate::cluster::desired::Desired;
+use crate::{cluster::desired::Desired, resources::placement::REVISION_LABEL};
 
 /// A requested restart ignores the maintenance window, so an old request must not surprise the user. Earlier releases
 /// left such marks on the StatefulSet without acting on them.
@@ -36,7 +36,7 @@ impl RestartMarks {
     }
 
     pub(super) fn of_pod(pod: &Pod) -> Self {
-        Self::new(pod.metadata.annotations.as_ref(), pod.labels().get("controller-revision-hash"))
+        Self::new(pod.metadata.annotations.as_ref(), pod.labels().get(REVISION_LABEL))
     }
 
     /// Has no marks until the StatefulSet controller would put them on a new pod.

@@ -29,6 +29,7 @@ use crate::{
             DROPPED_BY_QUORUM_RECOVERY_ANNOTATION, HELD_BACK_MEMBER_ANNOTATION,
             PVC_MEMBER_IDENTITY_ANNOTATION, read_origin,
         },
+        placement::REVISION_LABEL,
         pod::{
             CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, IN_CLIENT_SERVICE_LABEL, QUOTA_ANNOTATION,
             TEMPLATE_HASH_ANNOTATION, TRIGGER_KUBELET_RETRY_ANNOTATION,
@@ -76,6 +77,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         created: pod.metadata.creation_timestamp.as_ref().map(|created| created.0),
         terminating: pod.metadata.deletion_timestamp.is_some(),
         gone_by: pod.metadata.deletion_timestamp.as_ref().filter(|_| is_graceful).map(|it| it.0),
+        stateful_set_revision: pod.labels().get(REVISION_LABEL).cloned(),
         awaits_kubelet_since: unreported.and_then(|it| Some(it.last_transition_time.as_ref()?.0)),
         running: state.is_some_and(|state| state.running.is_some()),
         not_running_reason: unscheduled.or(waiting),

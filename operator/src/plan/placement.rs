@@ -167,10 +167,12 @@ impl<'a> Placement<'a> {
                 .collect()
         };
         let (in_zones, on_nodes) = (crowding(0), crowding(1));
+        let revision_of = |pod: &u32| self.observed.pods.get(pod)?.stateful_set_revision.clone();
         PreferredPlace {
             avoided_zones: self.names(FailureDomain::Zone, &in_zones),
             avoided_nodes: self.names(FailureDomain::Node, &on_nodes),
             avoided_pods: in_zones.iter().map(|it| identity.member_name(*it)).collect(),
+            avoided_revisions: in_zones.iter().filter_map(revision_of).collect(),
             ..PreferredPlace::default()
         }
     }

@@ -1,6 +1,8 @@
 //! Adds temporary scheduling preferences to the pod template, which steer the next new member. They are not part of
 //! the template hash, so they restart no member.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -8,6 +10,7 @@ pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// and pod anti-affinity, as `NODE/POD`. Earlier releases wrote only the first.
 pub(crate) const PREFERRED_PLACE_ANNOTATION: &str = "etcd.etcd.io/preferred-place";
 const PREFERRED_TERMS: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+pub(crate) const REVISION_LABEL: &str = "controller-revision-hash";
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// The scheduler gives node affinity and pod anti-affinity the same weight, and the default anti-affinity points away
 /// from a node that runs a member, with two terms: one of each pod. Three terms against the avoided zones outweigh them.
@@ -22,6 +25,8 @@ pub struct PreferredPlace {
     pub avoided_nodes: Vec<String>,
     /// The names of the member pods in the avoided zones.
     pub avoided_pods: Vec<String>,
+    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not repel a later pod with such a name.
+    pub avoided_revisions: BTreeSet<String>,
     /// The nodes whose kubelet does not start pods.
     pub failed_nodes: Vec<String>,
 }
@@ -41,15 +46,17 @@ impl PreferredPlace {
         ];
         preferences.retain(|it| *it != json!({}));
         preferences.dedup();
-        let weighted = preferences.iter().zip([100, 10, 1]);
+        let weighted = preferences.iter().zip([100, 2, 1]);
         weighted.map(|(it, weight)| json!({"weight": weight, "preference": it})).collect()
     }
 
     fn anti_affinity_terms(&self) -> Vec<Value> {
         let pods = json!({"key": POD_NAME_LABEL, "operator": "In", "values": self.avoided_pods});
-        let term =
-            json!({"topologyKey": ZONE_LABEL, "labelSelector": {"matchExpressions": [pods]}});
-        let count = if self.avoided_pods.is_empty() { 0 } else { TERMS_AGAINST_AVOIDED_ZONES };
+        let revisions =
+            json!({"key": REVISION_LABEL, "operator": "In", "values": self.avoided_revisions});
+        let selector = json!({"matchExpressions": [pods, revisions]});
+        let term = json!({"topologyKey": ZONE_LABEL, "labelSelector": selector});
+        let count = if self.avoided_revisions.is_empty() { 0 } else { TERMS_AGAINST_AVOIDED_ZONES };
         vec![json!({"weight": 100, "podAffinityTerm": term}); count]
     }
 }
@@ -115,9 +122,10 @@ mod tests {
             let node =
                 PreferredPlace { avoided_nodes: vec!["node-4".into()], ..Default::default() };
             let (avoided_zones, avoided_pods) = (vec!["zone-a".into()], vec!["demo-0".into()]);
+            let avoided_revisions = ["demo-84785b7797".into()].into();
             set_preferred_place(
                 &mut set,
-                &PreferredPlace { avoided_zones, avoided_pods, ..node.clone() },
+                &PreferredPlace { avoided_zones, avoided_pods, avoided_revisions, ..node.clone() },
             );
             assert!(set.to_string().contains("demo-0"));
             set_preferred_place(&mut set, &node);

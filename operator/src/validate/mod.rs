@@ -205,6 +205,7 @@ fn validate_for_running_versions(
         peers: PeerListenerTlsMode::Plain,
         accepted: None,
         has_others: false,
+        is_migrated: spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some()),
         postponed_version: None,
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,

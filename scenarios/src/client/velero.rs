@@ -51,7 +51,9 @@ impl User {
             self.delete_and_wait(*kind, object).await?;
         }
         for (name, policy) in policies {
-            patch_volume(name, json!({"claimRef": null, "persistentVolumeReclaimPolicy": policy}))
+            // Velero keeps the name of the PVC, so that no other PVC binds the volume (`resetVolumeBindingInfo`).
+            let claim = json!({"uid": null, "resourceVersion": null});
+            patch_volume(name, json!({"claimRef": claim, "persistentVolumeReclaimPolicy": policy}))
                 .await?;
         }
         for (kind, object) in &objects {

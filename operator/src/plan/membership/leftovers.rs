@@ -120,7 +120,9 @@ fn is_due_for_deletion(
         return pod.is_none_or(|pod| pod.terminating);
     }
     if vacancy::candidate(cluster, target) == Some(ordinal) {
-        return !vacancy::is_blank(cluster, ordinal, now);
+        // The deletion would make the scheduler try the voter too early, and then back off while the node is free.
+        let is_in_the_way = displacing_pod::voter_that_may_need_node_of(cluster, ordinal).is_some();
+        return !is_in_the_way && !vacancy::is_blank(cluster, ordinal, now);
     }
     ordinal < desired.size
         && (!pod.is_some_and(|pod| is_pvc_new_and_unused(claim, pod))

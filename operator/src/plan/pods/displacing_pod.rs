@@ -1,7 +1,7 @@
 //! Finds a pod that is no voter and may have taken a voter's node while that voter's pod was recreated.
 //!
-//! A pod that is newer than the voter's is above suspicion, because the scheduler offered its node to the voter first.
-//! Recreating a suspect therefore happens at most once for each pod of the voter.
+//! A pod that is newer than the voter's by more than the scheduler's back-off is above suspicion, because the scheduler
+//! offered its node to the voter first. A suspect is therefore recreated at most twice for each pod of the voter.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,6 +13,11 @@ use crate::{
 
 /// Longer than the scheduler's back-off, so that it tries the voter's pod as soon as the node is free.
 const SCHEDULER_BACKOFF_PERIOD: SignedDuration = SignedDuration::from_secs(15);
+
+fn is_suspect(holder: &PodView, voter: &PodView) -> bool {
+    let times = holder.created.zip(voter.created);
+    times.is_none_or(|(holder, voter)| holder.duration_since(voter) < SCHEDULER_BACKOFF_PERIOD)
+}
 
 /// Returns a voter without a node that may need the node of the pod `ordinal`.
 pub(in crate::plan) fn voter_that_may_need_node_of(
@@ -26,7 +31,7 @@ pub(in crate::plan) fn voter_that_may_need_node_of(
         observed.status_response_by_member_id(member.id).is_none()
             && claim.is_some_and(|it| !it.terminating && it.home != VolumeReachability::Gone)
     });
-    let came_later = |pod: &PodView| pod.node.is_none() && holder.created <= pod.created;
+    let came_later = |pod: &PodView| pod.node.is_none() && is_suspect(holder, pod);
     voters.find(|(voter, _)| observed.pods.get(voter).is_none_or(came_later)).map(|it| it.0)
 }
 
@@ -44,8 +49,9 @@ pub(in crate::plan) fn restart_pod_on_node_of_voter(
         pod.is_blocked_by_anti_affinity() || pod.lacks_resources() && has_waited(pod)
     })?;
     let (ordinal, _) = others.into_iter().find(|(ordinal, pod)| {
-        let is_older = pod.node.is_some() && pod.created <= displaced.created;
-        is_older && !pod.terminating && observed.is_pvc_intact(**ordinal)
+        let is_due =
+            pod.created < displaced.created || is_suspect(pod, displaced) && has_waited(pod);
+        pod.node.is_some() && is_due && !pod.terminating && observed.is_pvc_intact(**ordinal)
     })?;
     action_to_restart_pod(observed, *ordinal, RestartReason::Displacing)
 }

@@ -116,8 +116,14 @@ fn is_defragmentation_urgent(cluster: &ClusterWithKnownMembers<'_>, member: &Mem
 /// because their restart may wait for a maintenance window.
 pub(crate) fn enforced_quota_bytes(desired: &Desired, observed: &Observed) -> i64 {
     let reported = observed.databases.values().map(|it| it.quota).filter(|it| *it > 0).min();
-    // etcd 3.5 does not report its quota.
-    let configured = || member_config::highest_quota_bytes(observed.config.as_ref()?);
+    // etcd 3.5 does not report its quota. A pod that has yet to restart still has that of its own template.
+    let configured = || {
+        let template = observed.stateful_set.as_ref().map(|it| &it.template);
+        let serving = observed.databases.keys().filter_map(|it| observed.pods.get(it));
+        let outdated = serving.filter(|it| Some(&it.template) != template);
+        let in_files = observed.config.as_ref().and_then(member_config::highest_quota_bytes);
+        outdated.filter_map(|it| it.quota).chain(in_files).min()
+    };
     desired.options.effective_quota_bytes().min(reported.or_else(configured).unwrap_or(i64::MAX))
 }
 

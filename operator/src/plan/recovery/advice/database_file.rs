@@ -9,6 +9,7 @@ use crate::{
     cluster::identity::{ClusterIdentity, DATA_MOUNT, data_dir},
     observe::{Observed, parse_member_id},
     plan::recovery::quorum_loss::LearnerDataCopy,
+    validate::Desired,
 };
 
 /// The steps work even if the learner does not serve clients.
@@ -55,20 +56,29 @@ pub(super) fn option_to_restore_from_former_member(
     })
 }
 
-/// Returns an option if an external member may hold the last copy of the data. The operator cannot read its disk.
+/// Returns an option if an external member, even a removed one, may hold the last copy of the data. The operator cannot
+/// read its disk.
 pub(super) fn option_to_restore_from_external_member(
-    identity: &ClusterIdentity,
+    desired: &Desired,
     observed: &Observed,
 ) -> Option<RecoveryOption> {
-    let name = &observed.external_members_in_status(identity).min_by_key(|it| it.learner)?.name;
+    let current =
+        observed.external_members_in_status(&desired.identity).min_by_key(|it| it.learner);
+    let (member, action) = match current.map(|it| &it.name) {
+        Some(name) => (format!("the external member {name}"), Need::RestoredCopy.action_for(name)),
+        None if desired.is_migrated => {
+            ("a former external member".to_owned(), Need::RestoredCopy.action())
+        }
+        None => return None,
+    };
     let step = "restore the file member/snap/db in its data directory into an EtcdCluster with \
         another name (spec.bootstrap.restore.file)";
     let option = RecoveryOption::new(
-        format!("use the disk of the external member {name}"),
-        "it may hold newer data than any backup",
+        format!("use the disk of {member}"),
+        "it may hold newer data than any backup, but lacks the writes since that member stopped",
         [Step::Manual(step.to_owned())],
     );
-    Some(option.with_actions([Need::RestoredCopy.action_for(name)]))
+    Some(option.with_actions([action]))
 }
 
 /// Returns the steps that restore the database file of member `id` from the PVC with this ordinal.

@@ -52,7 +52,7 @@ pub(in crate::plan) fn quorum_loss_advice(
                     may_recover,
                 )
             })
-            .unwrap_or_else(|| total_loss::advice_for_total_loss(identity, observed, learner, now)),
+            .unwrap_or_else(|| total_loss::advice_for_total_loss(desired, observed, learner, now)),
     };
     advice.render()
 }

@@ -26,14 +26,16 @@ use crate::{
             },
         },
     },
+    validate::Desired,
 };
 
 pub(super) fn advice_for_total_loss(
-    identity: &ClusterIdentity,
+    desired: &Desired,
     observed: &Observed,
     learner: Option<&LearnerDataCopy>,
     now: Timestamp,
 ) -> Advice {
+    let identity = &desired.identity;
     let role = if learner.is_some() { "voter" } else { "member" };
     let mut problem = vec![format!("no reachable {role} has the data")];
     let only_if = Some("unless you can get a lost volume or node back");
@@ -48,8 +50,8 @@ pub(super) fn advice_for_total_loss(
     };
     let Some(learner) = learner else {
         let is_unused = has_no_member_ever_responded(observed);
-        let former = option_to_restore_from_external_member(identity, observed)
-            .or_else(|| option_to_restore_from_former_member(identity, observed));
+        let former = option_to_restore_from_former_member(identity, observed)
+            .or_else(|| option_to_restore_from_external_member(desired, observed));
         let has_restore_failed =
             observed.status.restore.as_ref().is_some_and(|it| it.phase != RestorePhase::Completed);
         let has_no_source = former.is_none() && (!has_backup || has_restore_failed);
