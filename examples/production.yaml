@@ -15,7 +15,7 @@ spec:
     size: 20Gi
     storageClassName: fast # SSDs, with allowVolumeExpansion: true and volumeBindingMode: WaitForFirstConsumer
     retentionPolicy: Retain
-  resources: # a backup pod requests the same, so leave room for it
+  resources:
     requests: {cpu: "1", memory: 4Gi}
     limits: {memory: 4Gi}
   podTemplate:

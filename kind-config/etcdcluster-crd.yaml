@@ -133,8 +133,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   resources:
                     description: |-
-                      Resources of the pods that take backups. If unset, they request at most 100m CPU and 128Mi of memory, and have the
-                      members' limits.
+                      Resources of backup pods, replacing `spec.resources`. By default, they request at most 100m CPU and 128Mi of memory,
+                      with the members' limits.
                     properties:
                       claims:
                         description: A list.

@@ -20,12 +20,12 @@ namespaced: false
 # Manage clusters only in these namespaces, with permissions only there.
 watchNamespaces: []
 
-# Restricted mode rejects privileged pod fields, externalIPs, and any ServiceAccounts, issuers and join targets that are
-# not listed here. The first two lists have no effect without it. See docs/operator/multi-tenancy.md.
+# Restricted mode rejects privileged pod fields, externalIPs, and any ServiceAccounts and issuers that are not
+# listed here. Those two lists have no effect without it. See docs/operator/multi-tenancy.md.
 restricted: false
 allowedServiceAccounts: [] # NAME or NAMESPACE/NAME
 allowedIssuers: [] # NAME, KIND/NAME or Issuer/*
-allowedJoinTargets: [] # HOST, *.SUFFIX or "*"; also applies without restricted mode
+allowedJoinTargets: [] # hosts outside its namespace that a cluster may join: HOST, *.SUFFIX or "*"
 
 # After an operator upgrade: how many clusters restart their members at once, and how many clusters with a failed
 # restart halt the rollout.

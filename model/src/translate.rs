@@ -301,6 +301,7 @@ pub fn default_desired_state(version: EtcdVersion) -> Desired {
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,
         has_others: false,
+        is_migrated: false,
         trusts_joined_peers: false,
         network_policy: Default::default(),
         client_service: Default::default(),

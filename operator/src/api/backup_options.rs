@@ -46,8 +46,8 @@ pub struct BackupOptions {
     /// Secret with `age-keygen` key files, used to decrypt backups for drills and restores. Not needed to take backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity_secret_ref: Option<SecretReference>,
-    /// Resources of the pods that take backups. If unset, they request at most 100m CPU and 128Mi of memory, and have the
-    /// members' limits.
+    /// Resources of backup pods, replacing `spec.resources`. By default, they request at most 100m CPU and 128Mi of memory,
+    /// with the members' limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::resources_schema")]
     pub resources: Option<ResourceRequirements>,

@@ -3,6 +3,7 @@
 //! Every error names the field and says how to fix it. Checks that need the cluster's state are in [`crate::validate`].
 
 use jiff::{SignedDuration, Span};
+use k8s_openapi::api::core::v1::ResourceRequirements;
 
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
@@ -14,6 +15,7 @@ use super::{
     parse_recipients,
     references::object_name_errors,
 };
+use crate::k8s::quantity::is_less;
 
 /// The annotation that stops Argo CD from deleting PVCs. The operator sets this annotation itself, so validation
 /// rejects it in `spec.storage.metadata`.
@@ -159,6 +161,14 @@ impl Maintenance {
     }
 }
 
+fn backup_requests_above_limits(resources: &ResourceRequirements) -> ValidationErrors {
+    let limit = |name| resources.limits.as_ref()?.get(name);
+    let requests = resources.requests.iter().flatten();
+    let too_high = requests.filter(|(name, it)| limit(*name).is_some_and(|max| is_less(max, it)));
+    let error = |name| format!("spec.backup.resources.requests.{name} exceeds its limit: lower it");
+    too_high.map(|(name, _)| error(name)).collect()
+}
+
 impl BackupOptions {
     fn validation_errors(&self) -> ValidationErrors {
         let mut errors = self.store.validation_errors("spec.backup.store");
@@ -166,6 +176,7 @@ impl BackupOptions {
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
         let secret = self.identity_secret_ref.as_ref();
         errors.extend(error_if_secret_name_is_private_key(secret, "spec.backup"));
+        errors.extend(self.resources.iter().flat_map(backup_requests_above_limits));
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = self.max_age.as_ref().filter(|it| !is_age(it)) {
             let why = format!("spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::reconcile_state::ReconcileRound;
 use crate::{
-    api::READY,
+    api::{MEMBERS_SPREAD, READY},
     observe::{FreePlaceQuery, Observed, is_volume_managed_by_hand, read_zone_of_node},
     plan::placement::FailureDomain,
 };
@@ -28,17 +28,24 @@ impl ReconcileRound<'_> {
 
     async fn count_free_places(&self, observed: &Observed) -> Option<usize> {
         let (kube, memory) = (&self.context.backend.kube, &self.context.memory);
-        observed.status.conditions.iter().find(|it| it.type_ == READY && it.status == "True")?;
+        let find = |kind| observed.status.conditions.iter().find(|it| it.type_ == kind);
+        find(READY).filter(|it| it.status == "True")?;
         let domain = FailureDomain::with_majority(observed.status.failure_tolerance?)?;
         let places = observed.pods.keys().filter_map(|it| domain.of_pod(observed, *it));
         let query = FreePlaceQuery {
             template: &self.desired.pod_template,
-            label: domain.label(),
+            resources: &self.desired.resources,
+            is_by_zone: domain == FailureDomain::Zone,
             occupied: places.map(str::to_owned).collect(),
         };
-        let count = memory.count_free_places(format!("{query:?}"), query.count(kube)).await;
         let volume = observed.claims.values().find_map(|it| it.volume.as_ref())?;
-        (count > 0 && !is_volume_managed_by_hand(kube, volume).await).then_some(count)
+        let count = async {
+            let count = query.count(kube).await.unwrap_or(0);
+            if count > 0 && is_volume_managed_by_hand(kube, volume).await { 0 } else { count }
+        };
+        let since = find(MEMBERS_SPREAD)?.last_transition_time.0;
+        let waited = self.context.backend.clock.now().duration_since(since).unsigned_abs();
+        Some(memory.count_free_places(self.cluster, waited, count).await)
     }
 
     pub(super) fn recall_data_comparison(&self, observed: &mut Observed) {

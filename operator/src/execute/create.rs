@@ -52,11 +52,12 @@ pub(crate) async fn create_agent_pod_if_absent(
 ) -> kube::Result<bool> {
     let other = pod_with_given_requests(&pod, given);
     let made = create_from_json_if_missing(pods, pod).await;
-    let is_refused = made.as_ref().is_err_and(|it| status_if_permanently_rejected(it).is_some());
-    match other.filter(|_| is_refused) {
-        Some(other) => create_from_json_if_missing(pods, other).await.or(made),
-        None => made,
-    }
+    let is_refused = |result: &kube::Result<bool>| {
+        result.as_ref().is_err_and(|it| status_if_permanently_rejected(it).is_some())
+    };
+    let Some(other) = other.filter(|_| is_refused(&made)) else { return made };
+    let retried = create_from_json_if_missing(pods, other).await;
+    if is_refused(&retried) { made } else { retried }
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 //! Values are exact integers in thousandths of a unit. Source: `Quantity` in Kubernetes'
 //! `apimachinery/pkg/api/resource`.
 
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::{
+    api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
+};
 
 /// The multiplier of each quantity suffix, in thousandths.
 const SUFFIX_MULTIPLIERS: [(&str, i128); 14] = [
@@ -111,6 +113,14 @@ pub(crate) fn min_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Qu
 #[must_use]
 pub(crate) fn max_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { other } else { one }
+}
+
+/// As in Kubernetes, a missing request defaults to the limit.
+pub(crate) fn effective_request<'a>(
+    resources: &'a ResourceRequirements,
+    name: &str,
+) -> Option<&'a Quantity> {
+    [&resources.requests, &resources.limits].into_iter().find_map(|it| it.as_ref()?.get(name))
 }
 
 #[cfg(test)]

@@ -69,7 +69,6 @@ pub(crate) struct ReconcileMemory {
     /// Whether the API server accepts the `sleep` action in a `preStop` hook. Empty until the first check.
     pub(crate) supports_sleep_hooks: OnceCell<bool>,
     zones: Mutex<BTreeMap<String, placement::ZoneOfNode>>,
-    free_places: Mutex<BTreeMap<String, (usize, Instant)>>,
 }
 
 #[derive(Default)]
@@ -91,6 +90,7 @@ struct ClusterReconcileMemory {
     serving_label_writes: Vec<drain::ServingLabelWrite>,
     pods_with_rejected_annotation: BTreeSet<String>,
     data_comparison: Option<Box<data_comparison::DataComparison>>,
+    free_places: Option<(usize, Instant)>,
 }
 
 impl ReconcileMemory {
@@ -111,7 +111,6 @@ impl ReconcileMemory {
             rollout,
             supports_sleep_hooks: OnceCell::new(),
             zones: Mutex::default(),
-            free_places: Mutex::default(),
         }
     }
 

@@ -5,11 +5,12 @@ use std::{sync::PoisonError, time::Duration};
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
+use crate::api::EtcdCluster;
 
 /// A node does not move, but an administrator may label it late.
 const ZONE_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
-/// Clusters with the same scheduling rules share one list of nodes for this long.
-const FREE_PLACES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+const FREE_PLACES_REFRESH_INTERVALS: (Duration, Duration) =
+    (Duration::from_secs(15), Duration::from_secs(600));
 
 pub(super) struct ZoneOfNode {
     zone: Option<String>,
@@ -25,20 +26,26 @@ impl ReconcileMemory {
         (known.and_then(|it| it.zone.clone()), is_fresh)
     }
 
-    /// Returns the recent result of `query`, or else that of `count`. An error counts as none.
+    /// Returns the cluster's recent number of free places, or else the result of `count`. A cluster that has `waited`
+    /// long for one probably never gets any, so it lists the nodes less often.
     pub(crate) async fn count_free_places(
         &self,
-        query: String,
-        count: impl Future<Output = kube::Result<usize>>,
+        cluster: &EtcdCluster,
+        waited: Duration,
+        count: impl Future<Output = usize>,
     ) -> usize {
-        let recent = || self.free_places.lock().unwrap_or_else(PoisonError::into_inner);
-        recent().retain(|_, (_, at)| at.elapsed() < FREE_PLACES_REFRESH_INTERVAL);
-        let known = recent().get(&query).map(|it| it.0);
-        if let Some(known) = known {
+        let (shortest, longest) = FREE_PLACES_REFRESH_INTERVALS;
+        let is_fresh = |(count, at): &(usize, Instant)| {
+            at.elapsed()
+                < if *count > 0 { shortest } else { (waited / 10).clamp(shortest, longest) }
+        };
+        if let Some((known, _)) =
+            self.with_cluster_memory(cluster, |it| it.free_places).filter(is_fresh)
+        {
             return known;
         }
-        let count = count.await.unwrap_or(0);
-        recent().insert(query, (count, Instant::now()));
+        let count = count.await;
+        self.with_cluster_memory(cluster, |it| it.free_places = Some((count, Instant::now())));
         count
     }
 

@@ -50,14 +50,15 @@ enum JoinDenied {
     )]
     Unchecked,
     #[error(
-        "the endpoint {endpoint} is not an allowed join target. For a Service in this namespace, \
-         write its host as SERVICE.{namespace}.svc. Otherwise ask the operator's administrator to \
-         add the host to --allowed-join-targets"
+        "the endpoint {endpoint} is not an allowed join target. Write the host of a Service as \
+         SERVICE.NAMESPACE.svc. Outside namespace {namespace}, ask the operator's administrator to \
+         add it and every member's peer host to allowedJoinTargets (--allowed-join-targets)"
     )]
     EndpointNotAllowed { endpoint: String, namespace: String },
     #[error(
         "an existing member's peer URL is not an allowed join target. Ask the operator's \
-         administrator to add the hosts from `etcdctl member list` to --allowed-join-targets"
+         administrator to add the hosts from `etcdctl member list` to allowedJoinTargets \
+         (--allowed-join-targets)"
     )]
     PeerNotAllowed,
 }
@@ -82,6 +83,7 @@ pub(crate) async fn observe_members_and_authorize_join(
             denied = observed.external_members.host.take();
         }
     }
+    check.drop_forbidden_endpoints(&mut observed, connections).await;
     let dial = backend.etcd.as_ref();
     let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
     super::restart_marks::mark_pods_with_requested_restart(
@@ -142,29 +144,54 @@ impl JoinPermissionChecker<'_> {
         &self,
         connections: &ConnectionPool,
     ) -> Result<(), JoinDenied> {
-        let access = connections.external_member_credentials();
-        let sends_credentials = access.login.is_some() || access.tls.is_some();
         for endpoint in &self.endpoints {
-            let host = host_of(endpoint).unwrap_or_default();
-            let is_listed = self.is_own_or_listed(&host);
-            if is_listed && !sends_credentials {
-                continue;
+            self.check_endpoint_permitted(endpoint, connections).await?;
+        }
+        Ok(())
+    }
+
+    /// The user can edit the endpoints after the join has begun. The members' own URLs keep that join going.
+    async fn drop_forbidden_endpoints(
+        &self,
+        observed: &mut Observed,
+        connections: &ConnectionPool,
+    ) {
+        for url in observed.external_members.urls.clone() {
+            let is_of_member = observed.status.members.iter().any(|it| it.endpoints.contains(&url));
+            if !is_of_member && self.check_endpoint_permitted(&url, connections).await.is_err() {
+                observed.external_members.urls.remove(&url);
             }
-            let mut is_allowed = is_listed;
-            let owners = clusters_for_service_hostname(&host);
-            for owner in owners.iter().filter(|_| is_listed || !self.policy.restricted) {
-                match self.has_consent_of(owner).await {
+        }
+    }
+
+    async fn check_endpoint_permitted(
+        &self,
+        endpoint: &str,
+        connections: &ConnectionPool,
+    ) -> Result<(), JoinDenied> {
+        let access = connections.external_member_credentials();
+        let host = host_of(endpoint).unwrap_or_default();
+        let mut is_allowed = self.is_own_or_listed(&host);
+        if is_allowed && access.login.is_none() && access.tls.is_none() {
+            return Ok(());
+        }
+        if is_allowed || self.can_consent_allow(&host) {
+            for owner in clusters_for_service_hostname(&host) {
+                match self.has_consent_of(&owner).await {
                     // The Service may belong to no EtcdCluster, which only the members' peer URLs show.
                     Err(JoinDenied::Forbidden) => {}
                     consent => is_allowed |= consent?,
                 }
             }
-            if !is_allowed {
-                let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
-                return Err(JoinDenied::EndpointNotAllowed { endpoint, namespace });
-            }
         }
-        Ok(())
+        let (endpoint, namespace) = (endpoint.to_owned(), self.identity.namespace.clone());
+        is_allowed.then_some(()).ok_or(JoinDenied::EndpointNotAllowed { endpoint, namespace })
+    }
+
+    /// A name that only resembles that of a Service may be in a DNS domain of the tenant.
+    fn can_consent_allow(&self, host: &str) -> bool {
+        let labels: Vec<&str> = self.strip_cluster_domain(host).split('.').collect();
+        !self.policy.restricted && matches!(labels[..], [_, _, "svc"] | [_, _, _, "svc"])
     }
 
     async fn check_may_join_members(&self, members: &[Member]) -> Result<(), JoinDenied> {
@@ -173,7 +200,7 @@ impl JoinPermissionChecker<'_> {
         for host in peer_urls.map(|url| host_of(url).unwrap_or_default()) {
             let is_listed = self.is_own_or_listed(&host);
             match cluster_for_member_hostname(&host) {
-                Some(owner) if is_listed || !self.policy.restricted => {
+                Some(owner) if is_listed || self.can_consent_allow(&host) => {
                     *owners.entry(owner).or_insert(true) &= is_listed;
                 }
                 None if is_listed => {}

@@ -1,8 +1,8 @@
 //! Reads nodes. An operator that is installed for single namespaces may not, and then knows no zones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
+use k8s_openapi::api::core::v1::{Node, ResourceRequirements, Taint, Toleration};
 use kube::{
     Api, Client, ResourceExt,
     api::ListParams,
@@ -10,10 +10,15 @@ use kube::{
 };
 
 use super::volume_topology::term_matches_node;
-use crate::{api::PodTemplate, resources::placement::ZONE_LABEL};
+use crate::{
+    api::PodTemplate,
+    k8s::quantity::{effective_request, to_thousandths},
+    resources::placement::ZONE_LABEL,
+};
 
 /// A Node lists all of its images, so thousands would exceed the operator's memory limit.
-const MAX_LISTED_NODES: u32 = 50;
+const NODES_PER_PAGE: u32 = 50;
+const MAX_PAGES: usize = 10;
 
 /// Returns the node's zone, or `None` if it has none, no longer exists or may not be read.
 pub(crate) async fn read_zone_of_node(kube: &Client, name: &str) -> kube::Result<Option<String>> {
@@ -24,52 +29,86 @@ pub(crate) async fn read_zone_of_node(kube: &Client, name: &str) -> kube::Result
     }
 }
 
-/// A search for nodes that could run a member, and whose `label` has none of the `occupied` values.
+/// A search for nodes that could run a member, outside the `occupied` zones or nodes.
 #[derive(Debug)]
 pub(crate) struct FreePlaceQuery<'a> {
     pub template: &'a PodTemplate,
-    pub label: &'static str,
+    pub resources: &'a ResourceRequirements,
+    /// Whether a place is a zone, rather than a node.
+    pub is_by_zone: bool,
     pub occupied: BTreeSet<String>,
 }
 
 impl FreePlaceQuery<'_> {
-    /// Returns how many values of the label such nodes have. Whether they have room is unknown.
+    /// Returns the number of places with such nodes. Whether other pods leave room there is unknown.
     pub(crate) async fn count(&self, kube: &Client) -> kube::Result<usize> {
-        let (label, wanted) = (self.label.to_owned(), self.template.node_selector.clone());
+        let mut wanted = self.template.node_selector.clone();
+        wanted.entry("kubernetes.io/os".to_owned()).or_insert_with(|| "linux".to_owned());
         let mut selector: Selector = wanted.into_iter().collect();
-        selector.extend(Expression::Exists(label.clone()));
-        selector.extend(Expression::NotIn(label, self.occupied.clone()));
-        let page = ListParams::default().labels_from(&selector).limit(MAX_LISTED_NODES);
-        let nodes = Api::<Node>::all(kube.clone()).list(&page).await?;
-        Ok(self.count_among(&nodes.items))
+        if self.is_by_zone {
+            selector.extend(Expression::NotIn(ZONE_LABEL.to_owned(), self.occupied.clone()));
+        }
+        let mut page = ListParams::default().labels_from(&selector).limit(NODES_PER_PAGE);
+        let mut room = BTreeMap::new();
+        for _ in 0..MAX_PAGES {
+            let nodes = Api::<Node>::all(kube.clone()).list(&page).await?;
+            self.add_room(&nodes.items, &mut room);
+            page.continue_token = nodes.metadata.continue_.filter(|it| !it.is_empty());
+            if page.continue_token.is_none() || room.len() >= self.occupied.len().max(3) {
+                break;
+            }
+        }
+        Ok(count_places(&room))
     }
 
-    fn count_among(&self, nodes: &[Node]) -> usize {
-        let usable: Vec<&Node> = nodes.iter().filter(|it| self.can_run_member(it)).collect();
+    /// Adds to `room` how many members fit in each free place.
+    fn add_room(&self, nodes: &[Node], room: &mut BTreeMap<String, i128>) {
+        for node in nodes.iter().filter(|it| self.accepts_members(it)) {
+            let place = match self.is_by_zone {
+                true => node.labels().get(ZONE_LABEL),
+                false => node.metadata.name.as_ref(),
+            };
+            let members = self.members_that_fit(node);
+            if let Some(place) = place.filter(|it| members > 0 && !self.occupied.contains(*it)) {
+                *room.entry(place.clone()).or_default() += members;
+            }
+        }
+    }
+
+    /// Returns at most two.
+    fn members_that_fit(&self, node: &Node) -> i128 {
         let rules = self.template.affinity.as_ref().and_then(|it| it.pod_anti_affinity.as_ref());
         let rules =
             rules.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-        // The spare member then needs a node of its own.
-        if rules.is_some_and(|it| !it.is_empty()) && usable.len() < 2 {
-            return 0;
-        }
-        usable.iter().filter_map(|it| it.labels().get(self.label)).collect::<BTreeSet<_>>().len()
+        let most = if rules.is_some_and(|it| !it.is_empty()) { 1 } else { 2 };
+        let by_resource = ["cpu", "memory"].into_iter().filter_map(|name| {
+            let allocatable = node.status.as_ref()?.allocatable.as_ref()?.get(name)?;
+            let request = effective_request(self.resources, name)?;
+            to_thousandths(allocatable)?.checked_div(to_thousandths(request)?)
+        });
+        by_resource.fold(most, i128::min)
     }
 
-    /// Kubernetes also taints a node that is cordoned or not ready.
-    fn can_run_member(&self, node: &Node) -> bool {
+    fn accepts_members(&self, node: &Node) -> bool {
         let Some(spec) = node.spec.as_ref().filter(|it| it.unschedulable != Some(true)) else {
             return false;
         };
+        let mut conditions = node.status.iter().flat_map(|it| it.conditions.iter().flatten());
         let mut taints = spec.taints.iter().flatten().filter(|it| it.effect != "PreferNoSchedule");
         let affinity = self.template.affinity.as_ref().and_then(|it| it.node_affinity.as_ref());
         let required =
             affinity.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-        taints.all(|taint| self.template.tolerations.iter().any(|it| tolerates(it, taint)))
+        conditions.any(|it| it.type_ == "Ready" && it.status == "True")
+            && taints.all(|taint| self.template.tolerations.iter().any(|it| tolerates(it, taint)))
             && required.is_none_or(|it| {
                 it.node_selector_terms.iter().any(|term| term_matches_node(term, node))
             })
     }
+}
+
+/// The spare member joins first, and may take up the room that the moved member needs.
+fn count_places(room: &BTreeMap<String, i128>) -> usize {
+    if room.values().sum::<i128>() >= 2 { room.len() } else { 0 }
 }
 
 fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
@@ -88,27 +127,42 @@ mod tests {
 
     use super::*;
 
-    fn count(template: Value, specs: &[Value]) -> usize {
-        let node = |spec| json!({"metadata": {"labels": {ZONE_LABEL: "c"}}, "spec": spec});
+    fn count(template: Value, memory: &str, specs: &[Value]) -> usize {
+        let ready = json!([{"type": "Ready", "status": "True"}]);
+        let status = json!({"allocatable": {"memory": "16Gi"}, "conditions": ready});
+        let node = |spec| json!({"metadata": {"labels": {ZONE_LABEL: "c"}}, "spec": spec, "status": status});
         let nodes = specs.iter().map(|it| serde_json::from_value(node(it)).expect("a node"));
-        let template = &serde_json::from_value(template).expect("a template");
-        let query = FreePlaceQuery { template, label: ZONE_LABEL, occupied: BTreeSet::new() };
-        query.count_among(&nodes.collect::<Vec<_>>())
+        let query = FreePlaceQuery {
+            template: &serde_json::from_value(template).expect("a template"),
+            resources: &serde_json::from_value(json!({"limits": {"memory": memory}}))
+                .expect("valid"),
+            is_by_zone: true,
+            occupied: BTreeSet::new(),
+        };
+        let mut room = BTreeMap::new();
+        query.add_room(&nodes.collect::<Vec<_>>(), &mut room);
+        count_places(&room)
     }
 
     #[test]
     fn only_nodes_that_accept_a_member_count() {
-        let (open, cordoned) = (json!({}), json!({"unschedulable": true}));
         let tainted = [json!({"taints": [{"key": "pool", "value": "db", "effect": "NoSchedule"}]})];
-        assert_eq!(count(json!({}), &[open.clone(), open.clone()]), 1);
-        assert_eq!(count(json!({}), &[cordoned]), 0);
-        assert_eq!(count(json!({"tolerations": [{"key": "pool", "value": "web"}]}), &tainted), 0);
-        assert_eq!(count(json!({"tolerations": [{"key": "pool", "value": "db"}]}), &tainted), 1);
-        assert_eq!(count(json!({"tolerations": [{"operator": "Exists"}]}), &tainted), 1);
+        let tolerating = |it| count(json!({"tolerations": [it]}), "1Gi", &tainted);
+        assert_eq!(count(json!({}), "1Gi", &[json!({"unschedulable": true})]), 0);
+        assert_eq!(tolerating(json!({"key": "pool", "value": "web"})), 0);
+        assert_eq!(tolerating(json!({"key": "pool", "value": "db"})), 1);
+        assert_eq!(tolerating(json!({"operator": "Exists"})), 1);
+    }
+
+    #[test]
+    fn the_free_places_must_fit_the_member_and_a_spare() {
+        let (one, two) = ([json!({})], [json!({}), json!({})]);
+        assert_eq!(count(json!({}), "8Gi", &one), 1);
+        assert_eq!([count(json!({}), "9Gi", &one), count(json!({}), "9Gi", &two)], [0, 1]);
+        assert_eq!(count(json!({}), "17Gi", &two), 0);
         let rule =
             json!({"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "n"}]});
         let exclusive = json!({"affinity": {"podAntiAffinity": rule}});
-        assert_eq!(count(exclusive.clone(), &[open.clone(), open.clone()]), 1);
-        assert_eq!(count(exclusive, &[open]), 0);
+        assert_eq!([count(exclusive.clone(), "1Gi", &one), count(exclusive, "1Gi", &two)], [0, 1]);
     }
 }

@@ -69,7 +69,8 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
     let mut conditions = status.and_then(|it| it.conditions.as_ref()).into_iter().flatten();
     let is_graceful = pod.metadata.deletion_grace_period_seconds != Some(0);
     let scheduled = conditions.clone().find(|it| it.type_ == "PodScheduled" && it.status == "True");
-    let unreported = scheduled.filter(|_| statuses.is_none());
+    let is_pending = status.and_then(|it| it.phase.as_deref()) == Some("Pending");
+    let unreported = scheduled.filter(|_| statuses.is_none() && is_pending);
     PodView {
         uid: pod.uid().unwrap_or_default(),
         revision: pod.resource_version().unwrap_or_default(),

@@ -6,12 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::{PreferredPlace, quorum_size};
-use crate::{
-    api::FailureTolerance,
-    cluster::identity::ClusterIdentity,
-    observe::Observed,
-    resources::{placement::ZONE_LABEL, pod::HOSTNAME_LABEL},
-};
+use crate::{api::FailureTolerance, cluster::identity::ClusterIdentity, observe::Observed};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureDomain {
@@ -29,13 +24,6 @@ impl FailureDomain {
             (0, _) => Some(Self::Node),
             (_, Some(0)) => Some(Self::Zone),
             _ => None,
-        }
-    }
-
-    pub(crate) fn label(self) -> &'static str {
-        match self {
-            Self::Zone => ZONE_LABEL,
-            Self::Node => HOSTNAME_LABEL,
         }
     }
 

@@ -31,7 +31,10 @@ pub(super) fn client_endpoints(desired: &Desired, observed: &Observed) -> Vec<St
 }
 
 pub(super) fn tls_status(desired: &Desired, observed: &Observed) -> Option<TlsStatus> {
-    let not_after = observed.certificates.as_ref()?.not_after?;
+    let Some(not_after) = observed.certificates.as_ref()?.not_after else {
+        // While TLS is being disabled, only this record shows that missing certificates must be recreated.
+        return observed.status.tls.clone().filter(|_| desired.tls.is_none());
+    };
     Some(TlsStatus {
         client_secret_name: Some(desired.identity.client_tls_secret_name()),
         not_after: Some(Time(truncate_to_seconds(not_after))),

@@ -25,7 +25,7 @@ pub struct PreferredPlace {
     pub avoided_nodes: Vec<String>,
     /// The names of the member pods in the avoided zones.
     pub avoided_pods: Vec<String>,
-    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not repel a later pod with such a name.
+    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not repel a steered pod with such a name.
     pub avoided_revisions: BTreeSet<String>,
     /// The nodes whose kubelet does not start pods.
     pub failed_nodes: Vec<String>,

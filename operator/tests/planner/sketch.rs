@@ -408,6 +408,7 @@ pub fn desired() -> Desired {
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,
         has_others: false,
+        is_migrated: false,
         trusts_joined_peers: false,
         network_policy: Default::default(),
         client_service: Default::default(),

@@ -12,8 +12,9 @@ use simulator::world::World as Kubernetes;
 
 use super::{Cluster, KubeErrorContext, User, UserResult, endpoint::CLIENT_PORT};
 
-/// The simulated DNS name of the endpoint that accepts connections and never answers.
-const UNRESPONSIVE_HOST: &str = "hanging.test";
+/// The simulated DNS name of the endpoint that accepts connections and never answers. The operator dials it only
+/// because it is in the neighbours' namespace.
+const UNRESPONSIVE_HOST: &str = "hanging.noisy-neighbours.svc.cluster.local";
 
 const LARGE_SPEC_BYTES: usize = 1_000_000;
 

@@ -135,7 +135,7 @@ fields:
   backup.drill: {valid: ["*/4 * * * *"], invalid: [weekly on Sunday], needs: [backup.schedule], latent: true}
   backup.compression: {valid: [Zstd, Disabled], invalid: [Gzip], odds: 0.15, latent: true}
   backup.resources.requests: {valid: [{cpu: 200m, memory: 256Mi}], odds: 0.05, latent: true}
-  backup.resources.limits: {valid: [{memory: 1Gi}], invalid: [{memory: plenty}], odds: 0.05, latent: true}
+  backup.resources.limits: {valid: [{memory: 1Gi}, {memory: 200Mi}], invalid: [{memory: plenty}], odds: 0.05, latent: true}
   backup.maxAge: {valid: [2m, 13h], invalid: [old], needs: [backup.schedule], latent: true}
   backup.keep.last: {valid: [1, 3], needs: [backup.schedule], odds: 0.1, latent: true}
   backup.keep.daily: {valid: [0, 2], needs: [backup.schedule], latent: true}
@@ -251,6 +251,7 @@ fields:
 
 # Values that are valid individually but invalid together.
 conflicts:
+  - {backup.resources.requests: {cpu: 200m, memory: 256Mi}, backup.resources.limits: {memory: 200Mi}}
   - {options.autoCompactionMode: revision, options.autoCompactionRetention: 1m}
   - {resources.requests: {memory: 9Gi}, resources.limits: {memory: 512Mi}}
   - {resources.requests: {memory: 9Gi}, resources.limits: {memory: 1Gi, cpu: "2"}}

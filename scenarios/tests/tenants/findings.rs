@@ -47,6 +47,18 @@ fn a_join_across_namespaces_waits_for_the_consent_of_the_target() {
 }
 
 #[test]
+fn consent_does_not_allow_a_host_that_only_resembles_a_service() {
+    simulate_fleet(async |fleet| {
+        let _operator = fleet.start_operator(operator_options());
+        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        fleet.annotate(SHOP, ALLOW_JOIN_ANNOTATION, Some("team-b/billing"));
+        fleet.create_cluster(NEIGHBOUR, joining_spec(&format!("{SHOP_HOST}.elsewhere.test")));
+        let message = fleet.until_reason(NEIGHBOUR, "JoinRefused").await;
+        assert!(message.contains("--allowed-join-targets"), "{message}");
+    });
+}
+
+#[test]
 fn a_join_within_a_namespace_needs_no_consent() {
     simulate_fleet(async |fleet| {
         let _operator = fleet.start_operator(operator_options());

@@ -152,10 +152,11 @@ impl Fleet {
             }
         };
         net.spawn(host, Box::pin(accept_forever));
-        self.world.resolver().add_static_entry("silent.example", net.ip(host));
+        let silent = format!("silent.{namespace}.svc.cluster.local");
+        self.world.resolver().add_static_entry(&silent, net.ip(host));
         for number in 0..count {
             let name = format!("hanging-{number}");
-            self.create_cluster((namespace, &name), joining_spec("silent.example"));
+            self.create_cluster((namespace, &name), joining_spec(&silent));
         }
     }
 

@@ -98,7 +98,7 @@ fn restricted_mode_accepts_a_listed_service_account() {
 fn restricted_mode_does_not_dial_a_join_target_outside_the_namespace() {
     simulate_fleet(async |fleet| {
         let operator = fleet.start_operator(restricted_options());
-        fleet.create_hanging_clusters("team-a", 1).await;
+        fleet.create_cluster(("team-a", "hanging-0"), joining_spec("silent.example"));
         let message = fleet.until_reason(("team-a", "hanging-0"), "JoinRefused").await;
         assert!(message.contains("--allowed-join-targets"), "{message}");
         assert!(operator.call_counter().counts().etcd.is_empty());

@@ -172,20 +172,24 @@ impl LatestBackupTracker {
         Some(latest)
     }
 
-    /// Returns the cluster whose volumes `cluster` has adopted, as `NAMESPACE/NAME/UID`, while the latest backup in the
-    /// store is still one of that cluster.
+    /// Returns the cluster whose volumes `cluster` has adopted, as `NAMESPACE/NAME/UID`, if it has a backup in the store,
+    /// and `cluster` has none yet.
     pub(super) fn predecessor_with_latest_backup(
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,
     ) -> Option<String> {
-        let uid = approved_predecessor_uid(cluster, identity)?.to_owned();
-        let earlier = ClusterIdentity { uid, ..identity.clone() }.namespace_name_and_uid();
-        let store = &cluster.spec.backup.as_ref()?.store;
-        let known = self.lock();
-        let latest = known.clusters.get(&identity.key())?;
-        let is_in_store = latest.store_url == Some(store.url(store.prefix()));
-        latest.cluster.clone().filter(|it| is_in_store && *it == earlier)
+        // The status remembers a backup whose EtcdBackup was deleted.
+        let own = cluster.status.as_ref().and_then(|it| it.backup.as_ref()?.time.as_ref());
+        let store = &cluster.spec.backup.as_ref().filter(|_| own.is_none())?.store;
+        let latest = self.lock().clusters.get(&identity.key())?.clone();
+        let path =
+            latest.cluster.filter(|_| latest.store_url == Some(store.url(store.prefix())))?;
+        let uid = path.rsplit('/').next().filter(|it| *it != identity.uid)?;
+        let earlier = ClusterIdentity { uid: uid.to_owned(), volumes: None, ..identity.clone() };
+        let is_adopted = earlier.data_volume_name() == identity.data_volume_name()
+            || approved_predecessor_uid(cluster, identity) == Some(uid);
+        is_adopted.then_some(path)
     }
 
     /// Returns the cluster's latest backup that can be restored by name, because its EtcdBackup still exists. A backup

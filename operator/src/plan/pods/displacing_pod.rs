@@ -1,7 +1,7 @@
 //! Finds a pod that is no voter and may have taken a voter's node while that voter's pod was recreated.
 //!
-//! A pod that is newer than the voter's by more than the scheduler's back-off is above suspicion, because the scheduler
-//! offered its node to the voter first. A suspect is therefore recreated at most twice for each pod of the voter.
+//! A recreated suspect can win the node again, if the scheduler is just backing off from the voter. A pod that is much newer
+//! than the voter's is above suspicion, so a suspect is recreated at most five times for each pod of the voter.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -14,9 +14,11 @@ use crate::{
 /// Longer than the scheduler's back-off, so that it tries the voter's pod as soon as the node is free.
 const SCHEDULER_BACKOFF_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
+const SUSPICION_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+
 fn is_suspect(holder: &PodView, voter: &PodView) -> bool {
     let times = holder.created.zip(voter.created);
-    times.is_none_or(|(holder, voter)| holder.duration_since(voter) < SCHEDULER_BACKOFF_PERIOD)
+    times.is_none_or(|(holder, voter)| holder.duration_since(voter) < SUSPICION_PERIOD)
 }
 
 /// Returns a voter without a node that may need the node of the pod `ordinal`.

@@ -101,7 +101,11 @@ pub(in crate::report) fn step_to_spread_members(
     let domain = FailureDomain::with_majority(tolerance_of(observed, &voters))?;
     let moves = Placement::new(observed, voters.iter().copied().map(Some)).moves_to_survive(domain);
     let (identity, last) = (&desired.identity, *largest_crowd(observed, &voters, domain)?.last()?);
-    let goal = format!("move {} to another {}", identity.member_name(last), domain.noun());
+    let goal = format!(
+        "replace {} with a member in another {}, if other pods leave room there for two members",
+        identity.member_name(last),
+        domain.noun()
+    );
     let deletion = StepAction::delete("pvc", identity.pvc_name(last));
     let can_help = moves <= observed.free_places && describe_ineffective_rule(desired).is_none();
     can_help.then(|| NextStep::new(goal, StepLoss::OneCopy, [deletion]))

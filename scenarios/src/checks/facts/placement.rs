@@ -3,11 +3,16 @@
 //! Only converged states are compared, because a spare member has to share a zone. The operator must keep only what the
 //! usable nodes have allowed at all times since. An edit of the scheduling settings starts the comparison anew.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use simulator::kubernetes::object::Meta;
 
-use super::Facts;
+use super::{Facts, Stopwatch};
 use crate::checks::room::{DOMAINS, Room, count_tolerated_failures};
+
+/// How long a membership change may pause at the desired size.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct PlacementCheck {
@@ -15,6 +20,7 @@ pub(super) struct PlacementCheck {
     settings: Value,
     /// How many of each of the [`DOMAINS`] the cluster must be able to lose.
     tolerated: Option<[usize; 2]>,
+    converged: Stopwatch,
 }
 
 impl PlacementCheck {
@@ -29,7 +35,7 @@ impl PlacementCheck {
             user["topologySpreadConstraints"]
         ]);
         if settings != self.settings {
-            *self = Self { settings, tolerated: None };
+            *self = Self { settings, ..Self::default() };
             return None;
         }
         if let Some(tolerated) = self.tolerated.as_mut().filter(|it| **it != [0, 0]) {
@@ -37,8 +43,12 @@ impl PlacementCheck {
             *tolerated = [0, 1].map(|it| tolerated[it].min(possible[it]));
         }
         // A change can have the desired size between two of its steps.
+        let is_converged = facts.is_converged();
+        let has_settled =
+            self.converged.has_held_for(is_converged, STEP_TIMEOUT, facts.observed.at);
         let is_changing = facts.objects.cluster["status"]["membershipChange"].is_object();
-        if is_changing || !facts.is_converged() || !facts.observed.external_pods.is_empty() {
+        if is_changing && !has_settled || !is_converged || !facts.observed.external_pods.is_empty()
+        {
             return None;
         }
         let places = DOMAINS.map(|(_, label)| {

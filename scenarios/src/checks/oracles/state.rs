@@ -51,7 +51,7 @@ pub(crate) struct UnscriptedOracleState {
     /// Whether the in-place restore requested by the latest `restore` annotation is expected to succeed. True if the
     /// annotation names a backup or a time that the status promised, or if the cluster's status recommended the annotation.
     pub(super) is_in_place_restore_possible: bool,
-    /// Whether a fault or another obstacle has stood in the way of that restore at any time.
+    /// Whether an obstacle has stood in the way of that restore at any time.
     pub(super) was_restore_obstructed: bool,
     /// Whether `spec.bootstrap.restore` must succeed, because it selects data that is in the backup store.
     pub(crate) is_bootstrap_restore_possible: bool,
@@ -151,10 +151,12 @@ impl UnscriptedOracleState {
     pub(super) fn has_obstacle_to_restore(&self, observed: &Observation) -> bool {
         let (spec, annotations) = (&self.object["spec"], &self.object["metadata"]["annotations"]);
         let backup = &spec["backup"];
+        let request = annotations[RESTORE_ANNOTATION].as_str().unwrap_or_default();
+        let needs_safety_backup = !request.contains("/anyway");
         !INPUT_TABLE.has_simulated_backup_store(spec)
             || backup["encryption"].is_object() && backup["identitySecretRef"].is_null()
             || [PAUSED_ANNOTATION, FENCED_ANNOTATION].iter().any(|it| annotations[it].is_string())
-            || !has_quorum(observed)
+            || needs_safety_backup && !has_quorum(observed)
             || !observed.external_pods.is_empty()
             || observed.pods.iter().any(|it| it.volume_going)
     }
@@ -181,7 +183,7 @@ impl UnscriptedOracleState {
             self.restorable_times = restorable_times(&self.object, now).filter(|_| !has_fault);
         }
         if resource.is_some_and(|it| it.annotations.contains_key(RESTORE_ANNOTATION)) {
-            self.was_restore_obstructed |= has_fault || self.has_obstacle_to_restore(observed);
+            self.was_restore_obstructed |= self.has_obstacle_to_restore(observed);
         }
         let rejects_restore = self.is_restore_rejected(observed, now);
         let last_write =

@@ -71,8 +71,8 @@ pub(super) fn option_to_restore_from_external_member(
         }
         None => return None,
     };
-    let step = "restore the file member/snap/db in its data directory into an EtcdCluster with \
-        another name (spec.bootstrap.restore.file)";
+    let step = "stop that member, copy member/snap/db from its data directory to a bucket or PVC, \
+        and create an EtcdCluster with another name and spec.bootstrap.restore.file";
     let option = RecoveryOption::new(
         format!("use the disk of {member}"),
         "it may hold newer data than any backup, but lacks the writes since that member stopped",

@@ -31,8 +31,8 @@ pub(super) fn quorum_at_risk(step: &str, refusal: &TooFewHealthyVotersError) -> 
 
 pub(super) fn no_room(member: &str, why: &str) -> String {
     format!(
-        "{member} cannot join until its pod has a node and a volume: {why}. Add a node, or undo \
-         the edit"
+        "{member} cannot join until its pod has a working node and a volume: {why}. If this lasts, \
+         add a node or undo any edit that caused it"
     )
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::{
     api::{EtcdClusterSpec, PodMetadata, PodTemplate},
     cluster::identity::ClusterIdentity,
-    k8s::quantity::{max_quantity, min_quantity},
+    k8s::quantity::{effective_request, max_quantity, min_quantity},
     resources::pod::ETCD_CONTAINER,
 };
 
@@ -221,7 +221,7 @@ pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}))
 }
 
-/// Returns the resources of an agent container. As in Kubernetes, a missing request defaults to the limit.
+/// Returns the resources of an agent container.
 pub(super) fn agent_resources(resources: &ResourceRequirements) -> Value {
     let requested = DEFAULT_AGENT_REQUESTS.map(|(name, default)| {
         (name, effective_request(resources, name).cloned().unwrap_or(Quantity(default.to_owned())))
@@ -230,10 +230,6 @@ pub(super) fn agent_resources(resources: &ResourceRequirements) -> Value {
     let requested = requested.into_iter().chain(disk.map(|it| (EPHEMERAL_STORAGE, it.clone())));
     let limits = resources.limits.clone().unwrap_or_default();
     json!({"requests": requested.collect::<BTreeMap<_, _>>(), "limits": limits})
-}
-
-fn effective_request<'a>(resources: &'a ResourceRequirements, name: &str) -> Option<&'a Quantity> {
-    [&resources.requests, &resources.limits].into_iter().find_map(|it| it.as_ref()?.get(name))
 }
 
 /// Returns `spec.backup.resources`, or else the members' resources with small requests. A backup pod must fit beside a
