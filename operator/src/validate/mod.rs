@@ -179,6 +179,7 @@ fn validate_for_running_versions(
         }
         Some((_, Some(invalid))) => return Err(invalid),
     };
+    let secret_metadata = spec.tls.as_ref().and_then(|it| it.client_secret_metadata.clone());
 
     Ok(Desired {
         identity: cluster_identity(cluster, domain)?,
@@ -214,11 +215,7 @@ fn validate_for_running_versions(
         client_service: spec.client_service.clone().unwrap_or_default(),
         claims: spec.claim_metadata(),
         pod_template: spec.member_pod_template(),
-        client_secret_metadata: spec
-            .tls
-            .as_ref()
-            .and_then(|it| it.client_secret_metadata.clone())
-            .unwrap_or_default(),
+        client_secret_metadata: secret_metadata.unwrap_or_default(),
         common_metadata: spec.common_metadata.clone().unwrap_or_default(),
         template_hash: String::new(),
         recovery_token: cluster.annotations().get(RECOVER_QUORUM_ANNOTATION).cloned(),

@@ -74,6 +74,19 @@ impl<'a> Room<'a> {
         })
     }
 
+    /// Returns how many nodes a cluster of `size` could lose, if it must also survive the loss of a zone.
+    pub(crate) fn best_node_tolerance_across_zones(&self, size: usize) -> usize {
+        let (most, mut in_zone) = (size.saturating_sub(1) / 2, BTreeMap::new());
+        let round = |round| self.0.iter().filter(move |(_, room)| *room > round);
+        let places = (0..size).flat_map(round).filter(|(node, _)| {
+            let count = in_zone.entry(node.label(ZONE_LABEL)).or_insert(0);
+            *count += 1;
+            *count <= most
+        });
+        let nodes: Vec<_> = places.map(|(node, _)| Some(node.name())).take(size).collect();
+        count_tolerated_failures(&nodes)
+    }
+
     fn by_domain(&self, label: &str) -> BTreeMap<Option<&'a str>, usize> {
         let mut room = BTreeMap::new();
         for (node, count) in &self.0 {
@@ -183,6 +196,7 @@ mod tests {
         let (roomy, tight) = (Room::new(&roomy), Room::new(&tight));
         assert_eq!((roomy.total(), tight.total()), (20, 5));
         assert_eq!((roomy.best_tolerance(5), tight.best_tolerance(5)), ([2, 1], [2, 0]));
+        assert_eq!(roomy.best_node_tolerance_across_zones(5), 1);
         assert_eq!((tight.best_tolerance(3), tight.tightest_zone()), ([1, 1], Some("b")));
     }
 }

@@ -14,9 +14,9 @@ use super::{
 };
 use crate::{
     api::{BackupStatus, EtcdBackup, EtcdCluster},
-    cluster::identity::ClusterIdentity,
+    cluster::identity::{ClusterIdentity, USE_VOLUMES_ANNOTATION},
     k8s::{indexed_store::IndexedStore, time::truncate_to_seconds},
-    observe::{LogArchiverPodView, approved_predecessor_uid},
+    observe::LogArchiverPodView,
     resources::backup::agent_pod::source_cluster_of_backup_pod,
 };
 
@@ -186,9 +186,14 @@ impl LatestBackupTracker {
         let path =
             latest.cluster.filter(|_| latest.store_url == Some(store.url(store.prefix())))?;
         let uid = path.rsplit('/').next().filter(|it| *it != identity.uid)?;
-        let earlier = ClusterIdentity { uid: uid.to_owned(), volumes: None, ..identity.clone() };
-        let is_adopted = earlier.data_volume_name() == identity.data_volume_name()
-            || approved_predecessor_uid(cluster, identity) == Some(uid);
+        let is_named_after = |uid: &str| {
+            let first = ClusterIdentity { uid: uid.to_owned(), volumes: None, ..identity.clone() };
+            first.data_volume_name() == identity.data_volume_name()
+        };
+        // Volumes keep their first name through several adoptions.
+        let approval = cluster.annotations().get(USE_VOLUMES_ANNOTATION).map(|it| it.trim());
+        let is_adopted =
+            is_named_after(uid) || approval == Some(uid) && !is_named_after(&identity.uid);
         is_adopted.then_some(path)
     }
 

@@ -5,7 +5,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{external_members, last_copy, target::Target, vacancy};
+use super::{external_members, failed_nodes::failed_node_of, last_copy, target::Target, vacancy};
 use crate::{
     api::version::EtcdVersion,
     etcd::Member,
@@ -91,7 +91,7 @@ pub(super) fn why_learner_has_no_room(
     {
         return Some(format!("it gave way to {}", cluster.desired.identity.member_name(voter)));
     }
-    if let Some(node) = vacancy::failed_node_of(observed.pods.get(&ordinal)?, now) {
+    if let Some(node) = failed_node_of(observed.pods.get(&ordinal)?, now) {
         return Some(format!("the kubelet on node {node} does not respond"));
     }
     // A pod on a terminating PVC is its predecessor's, and is about to be recreated.

@@ -9,8 +9,9 @@ use super::{
     data_loss::detect_data_loss,
     deleted_claim::{has_member_lost_volume, is_claim_deleted},
     downtime,
+    failed_nodes::find_failed_nodes,
     spread::Spread,
-    steps, surplus, vacancy,
+    steps, surplus,
 };
 use crate::{
     etcd::Member,
@@ -93,7 +94,7 @@ pub(in crate::plan) fn choose_target<'a>(
         },
         vacancy: (needs_member && !cluster.has_learners()).then(|| cluster.lowest_free_ordinal()),
         place: PreferredPlace {
-            failed_nodes: vacancy::failed_nodes(cluster, now),
+            failed_nodes: find_failed_nodes(cluster, now),
             ..spread.preferred_place(replaced.is_some_and(|it| it.why == Departure::Misplaced))
         },
         spread,

@@ -39,7 +39,12 @@ impl PlacementCheck {
             return None;
         }
         if let Some(tolerated) = self.tolerated.as_mut().filter(|it| **it != [0, 0]) {
-            let possible = Room::new(facts.objects).best_tolerance(size);
+            let room = Room::new(facts.objects);
+            let mut possible = room.best_tolerance(size);
+            // The nodes may allow either goal, but not both. The zone then comes first.
+            if tolerated[1].min(possible[1]) > 0 {
+                possible[0] = room.best_node_tolerance_across_zones(size);
+            }
             *tolerated = [0, 1].map(|it| tolerated[it].min(possible[it]));
         }
         // A change can have the desired size between two of its steps.

@@ -152,12 +152,17 @@ impl UnscriptedOracleState {
         let (spec, annotations) = (&self.object["spec"], &self.object["metadata"]["annotations"]);
         let backup = &spec["backup"];
         let request = annotations[RESTORE_ANNOTATION].as_str().unwrap_or_default();
+        let own_prefix =
+            format!("{}-", self.object["metadata"]["name"].as_str().unwrap_or_default());
+        let mut members = observed.resource.iter().flat_map(|it| it.member_names.values());
         let needs_safety_backup = !request.contains("/anyway");
         !INPUT_TABLE.has_simulated_backup_store(spec)
             || backup["encryption"].is_object() && backup["identitySecretRef"].is_null()
             || [PAUSED_ANNOTATION, FENCED_ANNOTATION].iter().any(|it| annotations[it].is_string())
             || needs_safety_backup && !has_quorum(observed)
+            || request.split('/').next() != Some(&self.lineage.cluster_id)
             || !observed.external_pods.is_empty()
+            || members.any(|name| !name.starts_with(&own_prefix))
             || observed.pods.iter().any(|it| it.volume_going)
     }
 
