@@ -16,8 +16,6 @@ use simulator::{
     world::{CallDestination, OutgoingCall},
 };
 
-use crate::{inspect::pods::parse_pod_ordinal, observation::is_named_in_fence};
-
 use super::{
     call_target::CallTarget,
     data_copies::{is_terminating, list_clusters, object_name},
@@ -27,6 +25,7 @@ use crate::{
     destructive_call::{ClusterChangeRestriction, DestructiveCallEffect},
     world::NAMESPACE,
 };
+use crate::{inspect::pods::parse_pod_ordinal, observation::is_named_in_fence};
 
 const ROLLOUT_RESTART_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 

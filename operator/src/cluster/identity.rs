@@ -80,6 +80,14 @@ pub struct ClusterIdentity {
     pub volumes: Option<String>,
 }
 
+fn shorten_uid(uid: &str) -> &str {
+    uid.split('-').next().unwrap_or_default()
+}
+
+fn data_volume_name_for_uid(uid: &str) -> String {
+    format!("data-{}", shorten_uid(uid))
+}
+
 impl ClusterIdentity {
     pub(crate) fn key(&self) -> ClusterKey {
         (self.namespace.clone(), self.name.clone())
@@ -99,7 +107,7 @@ impl ClusterIdentity {
 
     #[must_use]
     pub(crate) fn short_uid(&self) -> &str {
-        self.uid.split('-').next().unwrap_or_default()
+        shorten_uid(&self.uid)
     }
 
     /// Parses the ordinal from a member name. `None` if the name does not belong to this cluster.
@@ -232,8 +240,16 @@ impl ClusterIdentity {
     /// a recreated cluster does not accidentally use or delete its predecessor's PVCs.
     #[must_use]
     pub fn data_volume_name(&self) -> String {
-        let own = || format!("data-{}", self.short_uid());
-        self.volumes.clone().unwrap_or_else(own)
+        self.volumes.clone().unwrap_or_else(|| data_volume_name_for_uid(&self.uid))
+    }
+
+    /// Whether the members' volumes were first created by the cluster `uid`. They keep their name through adoptions.
+    pub(crate) fn are_volumes_named_after(&self, uid: &str) -> bool {
+        self.data_volume_name() == data_volume_name_for_uid(uid)
+    }
+
+    pub(crate) fn has_adopted_volumes(&self) -> bool {
+        !self.are_volumes_named_after(&self.uid)
     }
 
     /// Name of a member's PersistentVolumeClaim, as the StatefulSet controller composes it.

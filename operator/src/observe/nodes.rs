@@ -13,7 +13,7 @@ use super::volume_topology::term_matches_node;
 use crate::{
     api::PodTemplate,
     k8s::quantity::{effective_request, to_thousandths},
-    resources::placement::ZONE_LABEL,
+    resources::{placement::ZONE_LABEL, pod::OS_LABEL},
 };
 
 /// A Node lists all of its images, so thousands would exceed the operator's memory limit.
@@ -30,7 +30,6 @@ pub(crate) async fn read_zone_of_node(kube: &Client, name: &str) -> kube::Result
 }
 
 /// A search for nodes that could run a member, outside the `occupied` zones or nodes.
-#[derive(Debug)]
 pub(crate) struct FreePlaceQuery<'a> {
     pub template: &'a PodTemplate,
     pub resources: &'a ResourceRequirements,
@@ -43,7 +42,7 @@ impl FreePlaceQuery<'_> {
     /// Returns the number of places with such nodes. Whether other pods leave room there is unknown.
     pub(crate) async fn count(&self, kube: &Client) -> kube::Result<usize> {
         let mut wanted = self.template.node_selector.clone();
-        wanted.entry("kubernetes.io/os".to_owned()).or_insert_with(|| "linux".to_owned());
+        wanted.entry(OS_LABEL.to_owned()).or_insert_with(|| "linux".to_owned());
         let mut selector: Selector = wanted.into_iter().collect();
         if self.is_by_zone {
             selector.extend(Expression::NotIn(ZONE_LABEL.to_owned(), self.occupied.clone()));

@@ -22,9 +22,8 @@ pub(crate) fn approved_predecessor_uid<'a>(
     cluster: &'a EtcdCluster,
     identity: &ClusterIdentity,
 ) -> Option<&'a str> {
-    let own = ClusterIdentity { volumes: None, ..identity.clone() }.data_volume_name();
     let approval = cluster.annotations().get(USE_VOLUMES_ANNOTATION)?;
-    (identity.data_volume_name() != own).then(|| approval.trim())
+    identity.has_adopted_volumes().then(|| approval.trim())
 }
 
 /// If `object` has no owner and has the labels of an earlier cluster with this name, returns that cluster's UID.

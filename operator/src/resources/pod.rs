@@ -171,7 +171,7 @@ pub(super) fn add_linux_node_selector(selector: &mut Value) {
     }
 }
 
-const OS_LABEL: &str = "kubernetes.io/os";
+pub(crate) const OS_LABEL: &str = "kubernetes.io/os";
 pub(super) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 fn pod_template_with_annotations(

@@ -12,9 +12,11 @@ use simulator::world::World as Kubernetes;
 
 use super::{Cluster, KubeErrorContext, User, UserResult, endpoint::CLIENT_PORT};
 
-/// The simulated DNS name of the endpoint that accepts connections and never answers. The operator dials it only
+/// Returns the simulated DNS name of the endpoint that accepts connections and never answers. The operator dials it only
 /// because it is in the neighbours' namespace.
-const UNRESPONSIVE_HOST: &str = "hanging.noisy-neighbours.svc.cluster.local";
+fn unresponsive_host() -> String {
+    format!("hanging.{NEIGHBOUR_NAMESPACE}.svc.cluster.local")
+}
 
 const LARGE_SPEC_BYTES: usize = 1_000_000;
 
@@ -67,8 +69,12 @@ impl User {
         }
         for number in 0..count {
             let suffix = format!("hanging-{number}");
-            self.create_neighbour(cluster, &suffix, spec_patch_to_join_cluster(UNRESPONSIVE_HOST))
-                .await?;
+            self.create_neighbour(
+                cluster,
+                &suffix,
+                spec_patch_to_join_cluster(&unresponsive_host()),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -126,7 +132,7 @@ async fn start_unresponsive_etcd_endpoint(kubernetes: &Kubernetes) -> io::Result
     let net = Arc::clone(kubernetes.net());
     let host = net.add_host("hanging")?;
     let mut listener = net.bind(host, CLIENT_PORT).await?;
-    kubernetes.resolver().add_static_entry(UNRESPONSIVE_HOST, net.ip(host));
+    kubernetes.resolver().add_static_entry(&unresponsive_host(), net.ip(host));
     let accept_connections = async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             // Reading to the end releases the connection once the operator gives up.

@@ -181,20 +181,17 @@ impl LatestBackupTracker {
     ) -> Option<String> {
         // The status remembers a backup whose EtcdBackup was deleted.
         let own = cluster.status.as_ref().and_then(|it| it.backup.as_ref()?.time.as_ref());
-        let store = &cluster.spec.backup.as_ref().filter(|_| own.is_none())?.store;
-        let latest = self.lock().clusters.get(&identity.key())?.clone();
-        let path =
-            latest.cluster.filter(|_| latest.store_url == Some(store.url(store.prefix())))?;
+        if own.is_some() || !identity.has_adopted_volumes() {
+            return None;
+        }
+        let store = &cluster.spec.backup.as_ref()?.store;
+        let known = self.lock();
+        let latest = known.clusters.get(&identity.key())?;
+        let is_in_store = latest.store_url == Some(store.url(store.prefix()));
+        let path = latest.cluster.as_ref().filter(|_| is_in_store)?;
         let uid = path.rsplit('/').next().filter(|it| *it != identity.uid)?;
-        let is_named_after = |uid: &str| {
-            let first = ClusterIdentity { uid: uid.to_owned(), volumes: None, ..identity.clone() };
-            first.data_volume_name() == identity.data_volume_name()
-        };
-        // Volumes keep their first name through several adoptions.
         let approval = cluster.annotations().get(USE_VOLUMES_ANNOTATION).map(|it| it.trim());
-        let is_adopted =
-            is_named_after(uid) || approval == Some(uid) && !is_named_after(&identity.uid);
-        is_adopted.then_some(path)
+        (identity.are_volumes_named_after(uid) || approval == Some(uid)).then(|| path.clone())
     }
 
     /// Returns the cluster's latest backup that can be restored by name, because its EtcdBackup still exists. A backup

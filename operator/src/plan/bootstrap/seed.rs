@@ -197,10 +197,8 @@ fn can_delete_pvc(desired: &Desired, claim: &ClaimView) -> bool {
 }
 
 fn is_own_and_unused(desired: &Desired, claim: &ClaimView) -> bool {
-    let identity = &desired.identity;
-    let is_adopted = !identity.data_volume_name().ends_with(identity.short_uid());
     let has_data = claim.data_of.is_some() || claim.restored.is_some();
-    !is_adopted && !has_data
+    !desired.identity.has_adopted_volumes() && !has_data
 }
 
 fn has_member_labels(seed: &DataDirSeedPodView) -> bool {

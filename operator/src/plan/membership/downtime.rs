@@ -30,8 +30,8 @@ fn down_since(
     let oldest = || observed.status.conditions.iter().map(|it| it.last_transition_time.0).min();
     match (&status.last_seen, &status.version) {
         (Some(last_seen), _) => Some(last_seen.0),
-        // It has responded, or was a learner, when the status was written.
         (None, Some(_)) => None,
+        // The status predates its promotion.
         (None, None) if status.learner => None,
         (None, None) => observed.pods.get(&ordinal)?.created.max(oldest()),
     }

@@ -91,13 +91,14 @@ pub(super) fn why_learner_has_no_room(
     {
         return Some(format!("it gave way to {}", cluster.desired.identity.member_name(voter)));
     }
-    if let Some(node) = failed_node_of(observed.pods.get(&ordinal)?, now) {
+    let pod = observed.pods.get(&ordinal)?;
+    if let Some(node) = failed_node_of(pod, now) {
         return Some(format!("the kubelet on node {node} does not respond"));
     }
     // A pod on a terminating PVC is its predecessor's, and is about to be recreated.
-    let pod = observed.pods.get(&ordinal).filter(|it| it.is_unschedulable() && !it.terminating)?;
+    let is_waiting = pod.is_unschedulable() && !pod.terminating && observed.is_pvc_intact(ordinal);
     let is_late = now.duration_since(pod.created?) >= SCHEDULING_TIMEOUT;
-    (is_late && observed.is_pvc_intact(ordinal)).then(|| observed.unresponsive_reason(ordinal))
+    (is_waiting && is_late).then(|| observed.unresponsive_reason(ordinal))
 }
 
 fn promote_learner_if_ready(

@@ -33,8 +33,8 @@ pub(in crate::plan) fn voter_that_may_need_node_of(
         observed.status_response_by_member_id(member.id).is_none()
             && claim.is_some_and(|it| !it.terminating && it.home != VolumeReachability::Gone)
     });
-    let came_later = |pod: &PodView| pod.node.is_none() && is_suspect(holder, pod);
-    voters.find(|(voter, _)| observed.pods.get(voter).is_none_or(came_later)).map(|it| it.0)
+    let is_displaced = |pod: &PodView| pod.node.is_none() && is_suspect(holder, pod);
+    voters.find(|(voter, _)| observed.pods.get(voter).is_none_or(is_displaced)).map(|it| it.0)
 }
 
 /// Restarts a suspect. Also works without quorum, which the displaced voter may be needed for.

@@ -187,8 +187,10 @@ impl UnscriptedOracleState {
         if resource.is_some() && self.object["status"]["clusterID"].is_string() {
             self.restorable_times = restorable_times(&self.object, now).filter(|_| !has_fault);
         }
-        if resource.is_some_and(|it| it.annotations.contains_key(RESTORE_ANNOTATION)) {
-            self.was_restore_obstructed |= self.has_obstacle_to_restore(observed);
+        let has_request =
+            resource.is_some_and(|it| it.annotations.contains_key(RESTORE_ANNOTATION));
+        if has_request && !self.was_restore_obstructed {
+            self.was_restore_obstructed = self.has_obstacle_to_restore(observed);
         }
         let rejects_restore = self.is_restore_rejected(observed, now);
         let last_write =
