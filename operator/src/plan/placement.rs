@@ -155,20 +155,27 @@ impl<'a> Placement<'a> {
                 .collect()
         };
         let (in_zones, on_nodes) = (crowding(0), crowding(1));
-        let revision_of = |pod: &u32| self.observed.pods.get(pod)?.stateful_set_revision.clone();
         PreferredPlace {
             avoided_zones: self.names(FailureDomain::Zone, &in_zones),
             avoided_nodes: self.names(FailureDomain::Node, &on_nodes),
-            avoided_pods: in_zones.iter().map(|it| identity.member_name(*it)).collect(),
-            avoided_revisions: in_zones.iter().filter_map(revision_of).collect(),
-            ..PreferredPlace::default()
+            ..self.selection_of_pods(identity, &in_zones)
         }
     }
 
     /// Returns a preference for the zones that the voters already have, which leaves the room in the others free.
-    pub(super) fn occupied_zones(&self) -> PreferredPlace {
+    pub(super) fn occupied_zones(&self, identity: &ClusterIdentity) -> PreferredPlace {
         let pods: Vec<u32> = self.pods.iter().flatten().copied().collect();
-        PreferredPlace { zones: self.names(FailureDomain::Zone, &pods), ..Default::default() }
+        let zones = self.names(FailureDomain::Zone, &pods);
+        PreferredPlace { zones, ..self.selection_of_pods(identity, &pods) }
+    }
+
+    fn selection_of_pods(&self, identity: &ClusterIdentity, pods: &[u32]) -> PreferredPlace {
+        let revision_of = |pod: &u32| self.observed.pods.get(pod)?.stateful_set_revision.clone();
+        PreferredPlace {
+            pods: pods.iter().map(|it| identity.member_name(*it)).collect(),
+            revisions: pods.iter().filter_map(revision_of).collect(),
+            ..PreferredPlace::default()
+        }
     }
 
     fn names(&self, domain: FailureDomain, pods: &[u32]) -> Vec<String> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// The StatefulSet annotation with the numbers of terms that the operator has appended to the preferred node affinity
-/// and pod anti-affinity, as `NODE/POD`. Earlier releases wrote only the first.
+/// and pod anti-affinity and affinity, as `NODE/ANTI/POD`. Earlier releases wrote only the first.
 pub(crate) const PREFERRED_PLACE_ANNOTATION: &str = "etcd.etcd.io/preferred-place";
 const PREFERRED_TERMS: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 pub(crate) const REVISION_LABEL: &str = "controller-revision-hash";
@@ -15,6 +15,9 @@ const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// The scheduler gives node affinity and pod anti-affinity the same weight, and the default anti-affinity points away
 /// from a node that runs a member, with two terms: one of each pod. Three terms against the avoided zones outweigh them.
 const TERMS_AGAINST_AVOIDED_ZONES: usize = 3;
+/// The default zone spread pulls towards an empty zone as strongly as node affinity can pull away from it. One term
+/// decides that tie, and does not outweigh the default anti-affinity.
+const TERMS_FOR_PREFERRED_ZONES: usize = 1;
 
 /// Where the scheduler should put a new member, if it can.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -23,10 +26,10 @@ pub struct PreferredPlace {
     pub zones: Vec<String>,
     pub avoided_zones: Vec<String>,
     pub avoided_nodes: Vec<String>,
-    /// The names of the member pods in the avoided zones.
-    pub avoided_pods: Vec<String>,
-    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not repel a steered pod with such a name.
-    pub avoided_revisions: BTreeSet<String>,
+    /// The names of the member pods in the preferred or the avoided zones.
+    pub pods: Vec<String>,
+    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not act on a steered pod with such a name.
+    pub revisions: BTreeSet<String>,
     /// The nodes whose kubelet does not start pods.
     pub failed_nodes: Vec<String>,
 }
@@ -50,13 +53,13 @@ impl PreferredPlace {
         weighted.map(|(it, weight)| json!({"weight": weight, "preference": it})).collect()
     }
 
-    fn anti_affinity_terms(&self) -> Vec<Value> {
-        let pods = json!({"key": POD_NAME_LABEL, "operator": "In", "values": self.avoided_pods});
-        let revisions =
-            json!({"key": REVISION_LABEL, "operator": "In", "values": self.avoided_revisions});
+    /// Returns `count` terms that select the `zones` by the pods in them.
+    fn pod_affinity_terms(&self, zones: &[String], count: usize) -> Vec<Value> {
+        let pods = json!({"key": POD_NAME_LABEL, "operator": "In", "values": self.pods});
+        let revisions = json!({"key": REVISION_LABEL, "operator": "In", "values": self.revisions});
         let selector = json!({"matchExpressions": [pods, revisions]});
         let term = json!({"topologyKey": ZONE_LABEL, "labelSelector": selector});
-        let count = if self.avoided_revisions.is_empty() { 0 } else { TERMS_AGAINST_AVOIDED_ZONES };
+        let count = if zones.is_empty() || self.revisions.is_empty() { 0 } else { count };
         vec![json!({"weight": 100, "podAffinityTerm": term}); count]
     }
 }
@@ -74,12 +77,16 @@ pub(crate) fn set_preferred_place(set: &mut Value, place: &PreferredPlace) {
     let annotations = set["metadata"]["annotations"].as_object_mut();
     let old = annotations.and_then(|it| it.remove(PREFERRED_PLACE_ANNOTATION)).unwrap_or_default();
     let mut old = old.as_str().unwrap_or_default().split('/').map(|it| it.parse().unwrap_or(0));
-    let (of_nodes, of_pods) = (place.node_affinity_terms(), place.anti_affinity_terms());
+    let of_nodes = place.node_affinity_terms();
+    let against = place.pod_affinity_terms(&place.avoided_zones, TERMS_AGAINST_AVOIDED_ZONES);
+    let towards = place.pod_affinity_terms(&place.zones, TERMS_FOR_PREFERRED_ZONES);
     if !of_nodes.is_empty() {
-        let counts = format!("{}/{}", of_nodes.len(), of_pods.len());
+        let counts = format!("{}/{}/{}", of_nodes.len(), against.len(), towards.len());
         set["metadata"]["annotations"][PREFERRED_PLACE_ANNOTATION] = json!(counts);
     }
-    for (kind, new) in [("nodeAffinity", of_nodes), ("podAntiAffinity", of_pods)] {
+    let lists =
+        [("nodeAffinity", of_nodes), ("podAntiAffinity", against), ("podAffinity", towards)];
+    for (kind, new) in lists {
         let old = old.next().unwrap_or(0);
         if old > 0 || !new.is_empty() {
             replace_last_terms(&mut set["spec"]["template"]["spec"]["affinity"], kind, old, new);
@@ -96,8 +103,8 @@ fn replace_last_terms(affinity: &mut Value, kind: &str, old: usize, new: Vec<Val
         remove_key(&mut affinity[kind], PREFERRED_TERMS);
     }
     // An empty `podAntiAffinity` stays, because it turns the default off.
-    if affinity["nodeAffinity"] == json!({}) {
-        remove_key(affinity, "nodeAffinity");
+    if kind != "podAntiAffinity" && affinity[kind] == json!({}) {
+        remove_key(affinity, kind);
     }
 }
 
@@ -121,13 +128,16 @@ mod tests {
             let mut set = original.clone();
             let node =
                 PreferredPlace { avoided_nodes: vec!["node-4".into()], ..Default::default() };
-            let (avoided_zones, avoided_pods) = (vec!["zone-a".into()], vec!["demo-0".into()]);
-            let avoided_revisions = ["demo-84785b7797".into()].into();
-            set_preferred_place(
-                &mut set,
-                &PreferredPlace { avoided_zones, avoided_pods, avoided_revisions, ..node.clone() },
-            );
-            assert!(set.to_string().contains("demo-0"));
+            let (zones, pods) = (vec!["zone-a".to_owned()], vec!["demo-0".into()]);
+            let revisions = ["demo-84785b7797".into()].into();
+            let base = PreferredPlace { pods, revisions, ..node.clone() };
+            let against = PreferredPlace { avoided_zones: zones.clone(), ..base.clone() };
+            let towards = PreferredPlace { zones, ..base };
+            for (place, kind) in [(against, "podAntiAffinity"), (towards, "podAffinity")] {
+                set_preferred_place(&mut set, &place);
+                let terms = &set["spec"]["template"]["spec"]["affinity"][kind];
+                assert!(terms.to_string().contains("demo-0"), "{set}");
+            }
             set_preferred_place(&mut set, &node);
             assert!(set.to_string().contains("node-4") && !set.to_string().contains("zone"));
             set_preferred_place(&mut set, &PreferredPlace::default());

@@ -111,7 +111,7 @@ impl<'a> Spread<'a> {
                 self.staying.places_to_avoid(&desired.identity, next, goal)
             }
             None if moves_voter && !has_place(self.cluster, desired.size) => {
-                self.staying.occupied_zones()
+                self.staying.occupied_zones(&desired.identity)
             }
             None => PreferredPlace::default(),
         }
