@@ -136,6 +136,8 @@ pub(crate) fn is_rolling_restart(plan: &Plan) -> bool {
 }
 
 /// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
+///
+/// While a voter is unhealthy, adding a learner comes after all other actions, because etcd may keep rejecting it.
 pub(super) fn evaluate_rules_and_name_deciding_rule(
     cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
@@ -145,16 +147,21 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
         PlannerRuleOutcome::Settled => {}
         decided => return (restart_guard::guard_outcome(cluster, decided), Some(RECOVER)),
     }
-    let mut waiting = None;
+    let (mut addition, mut waiting) = (None, None);
+    let has_unhealthy_voter = cluster.gate.unhealthy_voters().next().is_some();
     for (name, rule, _) in PLANNER_RULES_BY_PRIORITY {
         match restart_guard::guard_outcome(cluster, rule(cluster, now)) {
+            action @ PlannerRuleOutcome::Act(Action::AddLearner { .. }) if has_unhealthy_voter => {
+                addition = Some((action, Some(name)));
+            }
             action @ PlannerRuleOutcome::Act(_) => return (action, Some(name)),
             PlannerRuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),
             PlannerRuleOutcome::Settled => {}
         }
     }
-    if let Some((reason, name)) = waiting {
-        return (PlannerRuleOutcome::Wait(reason), Some(name));
+    let waiting = waiting.map(|(reason, name)| (PlannerRuleOutcome::Wait(reason), Some(name)));
+    if let Some(decided) = addition.or(waiting) {
+        return decided;
     }
     let settled =
         match (report_unhealthy_voter(cluster, now), report_rejected_spec(desired, observed)) {

@@ -274,8 +274,8 @@ fn with_refused_expansion(progressing: Condition, observed: &Observed) -> Condit
 fn deferred_step_message(step: &str, why: &ActionDeferralReason) -> String {
     match why {
         ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster) => format!(
-            "the operator will {step} once etcd accepts it. etcd first waits until the voters have \
-             been connected for 5 s"
+            "the operator will {step} once etcd accepts it. etcd first waits until the voters are up, \
+             and have been connected for 5 s"
         ),
         ActionDeferralReason::Etcd(_) => {
             format!("the operator tried to {step}, but {why}. The operator will retry if necessary")
