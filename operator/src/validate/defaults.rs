@@ -187,7 +187,13 @@ fn volume_bytes_to_derive_quota_from(
     is_replacing: bool,
 ) -> i128 {
     let requested = quantity::parse_as_whole_units(&desired.storage_size).unwrap_or_default();
-    let sizes = live.claims.values().filter_map(|claim| {
+    // A pod that waits to join is recreated when the quota changes, so its volume must not change the quota.
+    let files = live.config_map.as_ref().and_then(|it| it.data.as_ref());
+    let members: Vec<u32> = (files.into_iter().flatten())
+        .filter_map(|(name, _)| member_config::ordinal_of_file(&desired.identity, name))
+        .collect();
+    let claims = live.claims.iter().filter(|it| members.is_empty() || members.contains(it.0));
+    let sizes = claims.filter_map(|(_, claim)| {
         let before = minimum_pvc_size(claim).and_then(quantity::parse_as_whole_units);
         let has = pvc_capacity(claim).and_then(quantity::parse_as_whole_units)?;
         Some(has.min(requested.max(before.unwrap_or_default())))
