@@ -121,6 +121,7 @@ fn run_timeout(scenario: &Scenario) -> Duration {
 struct ScenarioRun<'a> {
     user: &'a User,
     scenario: &'a Scenario,
+    request: &'a RunRequest,
     events: RunEvents<'a>,
     checks: SafetyChecks,
     clients: TestClients<'a>,
@@ -148,6 +149,7 @@ impl<'a> ScenarioRun<'a> {
         Self {
             user,
             scenario,
+            request,
             events: RunEvents::new(user, emit),
             checks: SafetyChecks::new(&scenario.invariants),
             clients: TestClients::new(user, request),

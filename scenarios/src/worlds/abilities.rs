@@ -68,7 +68,7 @@ pub(crate) struct WorldAbilities {
     kind: WorldKind,
     has: BTreeSet<Ability>,
     /// The etcd versions that can run, or `None` if any can.
-    etcd_versions: Option<BTreeSet<EtcdVersion>>,
+    pub(super) etcd_versions: Option<BTreeSet<EtcdVersion>>,
 }
 
 impl WorldAbilities {

@@ -222,6 +222,8 @@ impl PreparedWorld {
         let (abilities, scenario) = (self.abilities()?, &request.scenario);
         let can_run = abilities.check_can_run(scenario, request.planted);
         can_run.map_err(|missing| WorldSetupError(missing.to_string()))?;
+        let request =
+            &RunRequest { etcd_versions: abilities.etcd_versions.clone(), ..request.clone() };
         let mut ran = self.run_unchecked(request, events)?;
         ran.outcome.inactive_checks.extend(abilities.inactive_checks(scenario));
         // A third-party operator's pods may lack the termination message that shows a panic.

@@ -15,7 +15,7 @@ use super::{
     state::{has_quorum, parse_major_minor},
 };
 use crate::{
-    checks::room::Room,
+    checks::room::{Room, local_volumes},
     client::next_steps::only_improves_spread,
     inputs::{INPUT_TABLE, SpecValidity},
 };
@@ -150,7 +150,8 @@ impl ClusterEvidence<'_> {
     }
 
     fn objection_to_new_node(&self) -> Option<Objection> {
-        let room = Room::new(self.objects.as_ref()?);
+        let objects = self.objects.as_ref()?;
+        let room = Room::new(objects);
         let size = self.resource.wanted as usize;
         // A new node would also free a repair that wrongly waits for one.
         let voters = self.observed.newest_voter_ids().map_or(size, |it| it.len());
@@ -163,7 +164,9 @@ impl ClusterEvidence<'_> {
                 || !pod.has_volume_of_size(self.resource.volume_size.as_deref())
                 || class.is_some_and(|it| pod.storage_class.as_ref() != Some(it))
         };
-        let spare = usize::from(self.observed.pods.iter().any(has_old_volume));
+        // A member that leaves does not free its hand-made volume, so the spare's is still missing afterwards.
+        let has_used_stock = self.observed.pods.len() > size && !local_volumes(objects).is_empty();
+        let spare = usize::from(has_used_stock || self.observed.pods.iter().any(has_old_volume));
         unless(
             !has_quorum(self.observed) || room.total() < size + spare,
             "the cluster has quorum, and the nodes have room for it",

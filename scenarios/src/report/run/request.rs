@@ -1,9 +1,10 @@
 //! The inputs of a run: scenario, seed and options.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
 use chaos::{adapter::Adapter, history::linearizable::SearchBudget, mutants::PlantedBug};
 use clap::ValueEnum;
+use simulator::etcd::Version as EtcdVersion;
 
 use crate::scenario::{Cluster, Scenario, Step};
 
@@ -54,6 +55,8 @@ pub struct RunRequest {
     pub ends_when_broken: bool,
     /// Whether a run may pass although it left something untested. If not, such a run is undecided.
     pub allow_untested: bool,
+    /// The etcd versions that the world can run, or `None` if it can run any.
+    pub etcd_versions: Option<BTreeSet<EtcdVersion>>,
 }
 
 impl RunRequest {
@@ -70,6 +73,7 @@ impl RunRequest {
             adapter: None,
             ends_when_broken: false,
             allow_untested: false,
+            etcd_versions: None,
         }
     }
 }

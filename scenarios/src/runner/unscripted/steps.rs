@@ -80,6 +80,10 @@ impl ScenarioRun<'_> {
             }
             StepAction::PatchSpec { patch } => {
                 let patch: Value = serde_json::from_str(patch).unwrap_or_default();
+                if self.is_version_unavailable(&patch["version"]) {
+                    self.abandon_final_checks(Need::ValidSpec, "--etcd lacks the advised version");
+                    return Ok(());
+                }
                 if !patch["bootstrap"]["restore"]["to"].is_null() {
                     // The user accepts the loss of the writes after a gap, but of no earlier ones.
                     let floor =
@@ -102,6 +106,11 @@ impl ScenarioRun<'_> {
                 self.perform_advised(format!("run etcdctl {}", args.join(" ")), run).await
             }
         }
+    }
+
+    fn is_version_unavailable(&self, version: &Value) -> bool {
+        let versions = self.request.etcd_versions.as_ref().zip(version.as_str());
+        versions.is_some_and(|(all, wanted)| all.iter().all(|it| it.to_string() != wanted))
     }
 
     async fn perform_advised(
