@@ -145,7 +145,7 @@ fn node_affinity_terms(volume: PersistentVolume) -> Vec<NodeSelectorTerm> {
     required.map(|required| required.node_selector_terms).unwrap_or_default()
 }
 
-/// Whether the backup of a started in-place restore is on a volume that some nodes can mount, but none together with
+/// Whether the backup of an in-place restore is on a volume that some nodes can mount, but none together with
 /// the volume of member 0. `None` if that does not apply or cannot be read.
 async fn is_backup_volume_elsewhere(
     kube: &Client,
@@ -155,7 +155,7 @@ async fn is_backup_volume_elsewhere(
     let restore = observed.restore.as_ref();
     let restore = restore.filter(|it| it.pod.as_ref().is_none_or(|pod| pod.node.is_none()))?;
     let source = restore.source.as_ref().ok()?;
-    let store = source.store.volume.as_ref().filter(|_| observed.stateful_set_replicas() == 0)?;
+    let store = source.store.volume.as_ref()?;
     let own = observed.claims.get(&0).filter(|it| it.bound && !it.terminating);
     // With immediate binding, an empty volume would be replaced by one in the same place, again and again.
     let own = own.filter(|it| it.data_of.is_some() || it.selected_node.is_some())?;

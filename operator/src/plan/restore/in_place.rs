@@ -222,6 +222,14 @@ fn why_restore_is_blocked(
     if serves && let Some(why) = why_deleted_pvc_blocks_restore(desired, observed) {
         return Some(why);
     }
+    let is_placed_by_scheduler =
+        observed.claims.get(&0).is_some_and(|it| it.selected_node.is_some());
+    if serves && observed.is_backup_volume_elsewhere && !is_placed_by_scheduler {
+        let why = "no node can mount both the backup PVC and the first member's volume, and a new \
+            volume might be no nearer. Restore into a new cluster instead, with a StorageClass \
+            that provisions volumes with volumeBindingMode: WaitForFirstConsumer";
+        return Some(why.to_owned());
+    }
     if has_external {
         let why = "the cluster has external members, which would keep serving the old data. \
              Remove those members first";
