@@ -62,6 +62,11 @@ pub struct MembershipChange {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub replace_at: Option<Time>,
+    /// Time since which etcd has rejected the next step, although all voters are healthy. After two minutes, the
+    /// operator restarts one follower, which renews its connections.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
+    pub rejected_since: Option<Time>,
 }
 
 /// A new member that waits for a node or a volume.

@@ -128,6 +128,8 @@ pub enum RestartReason {
     HeldBack,
     /// The member stays leaderless after a network partition, because its connections to its peers are stuck.
     Stranded,
+    /// etcd keeps rejecting a membership change, perhaps because the leader wrongly counts the member as inactive.
+    MarkedInactive,
     /// Several new members are stuck at startup, each waiting for another. Restarting one ends the deadlock.
     Standoff,
     /// The member trusts only CAs whose private keys are lost.
@@ -225,7 +227,7 @@ impl RestartReason {
     /// Whether the restart can be postponed until the other members are healthy. False for restarts that are repairs.
     #[must_use]
     pub fn can_be_postponed(self) -> bool {
-        matches!(self, Self::Outdated | Self::Requested | Self::Fenced)
+        matches!(self, Self::Outdated | Self::Requested | Self::Fenced | Self::MarkedInactive)
     }
 
     fn may_lack_member(self) -> bool {
@@ -244,7 +246,7 @@ impl RestartReason {
             Self::ForceNewCluster => "RecoveryStarted",
             Self::RecoveryOver => "RecoveryFinished",
             Self::HeldBack => "CrashBackoffSkipped",
-            Self::Stranded => "IsolatedMemberRestarted",
+            Self::Stranded | Self::MarkedInactive => "IsolatedMemberRestarted",
             Self::Standoff => "StartupDeadlockResolved",
             Self::Locked => "TrustRenewed",
             Self::Displacing => "NodeReleased",
@@ -282,6 +284,9 @@ impl fmt::Display for RestartReason {
             Self::NodeUnreachable => "it belongs to a removed member, and its node is unreachable",
             Self::DatabaseFull => "the database is full, and a new pod may have a higher quota",
             Self::Stranded => "it has had no leader for too long",
+            Self::MarkedInactive => {
+                "etcd rejects a membership change until the member connects again"
+            }
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
             }

@@ -44,9 +44,9 @@ pub(super) fn planned_restart(
     outcome: &ActionOutcome,
     now: Timestamp,
 ) -> Option<PlannedRestart> {
-    use RestartReason::{Outdated, Requested};
-    if let ActionOutcome::Done(Action::RestartPod { ordinal, uid, why: Outdated | Requested }) =
-        outcome
+    use RestartReason::{MarkedInactive, Outdated, Requested};
+    if let ActionOutcome::Done(Action::RestartPod { ordinal, uid, why }) = outcome
+        && matches!(why, Outdated | Requested | MarkedInactive)
         && observed.is_member_ready_and_responding(*ordinal)
     {
         let deadline = now.checked_add(RESTART_TIMEOUT).ok().map(truncate_to_seconds).map(Time);

@@ -21,6 +21,7 @@ pub(super) mod progress;
 pub(super) mod removal_backup;
 pub(super) mod split_brain;
 mod spread;
+mod stale_connections;
 pub(super) mod steps;
 mod surplus;
 pub(super) mod target;

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{
     departure::plan_departure,
-    learner, leftovers, steps,
+    learner, leftovers, stale_connections, steps,
     target::{Departure, Leaver, Target, choose_target},
     vacancy,
 };
@@ -22,7 +22,8 @@ use crate::plan::{
 
 type Stage = fn(&ClusterWithKnownMembers<'_>, &Target<'_>, Timestamp) -> PlannerRuleOutcome;
 
-const STAGES: [Stage; 7] = [
+const STAGES: [Stage; 8] = [
+    |cluster, _, now| stale_connections::restart_follower(cluster, now).into(),
     learner::promote_or_withdraw_learners,
     |cluster, target, _| remove_first_removable(cluster, &target.lost),
     leftovers::release_objects_of_former_members,

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{downtime, learner, target::Target};
+use super::{downtime, learner, stale_connections, target::Target};
 use crate::{
     api::{MembershipChange, UnscheduledMember},
     error::abbreviate,
@@ -30,13 +30,15 @@ pub(in crate::plan) fn record_progress(
     }
     let listed = observed.status.members.iter().filter(|it| !it.learner && it.endpoints.is_empty());
     let before = recorded.map_or_else(|| listed.map(|_| 1).sum(), |it| it.voters);
+    let to_time = |it| Time(truncate_to_seconds(it));
     Some(MembershipChange {
         voters: before.max(cluster.voter_count()).min(desired.size),
         tolerance: target.spread.goal,
         misplaced_volumes: target.spread.misplaced_volumes(),
         failed_nodes: target.place.failed_nodes.clone(),
         unscheduled: unscheduled_member(cluster, target, now),
-        replace_at: replace_at.map(|it| Time(truncate_to_seconds(it))),
+        replace_at: replace_at.map(to_time),
+        rejected_since: stale_connections::rejected_since(cluster, now).map(to_time),
     })
 }
 
