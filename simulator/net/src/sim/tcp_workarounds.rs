@@ -102,9 +102,9 @@ impl TcpWorkarounds {
         self.handshakes.contains_key(connection)
     }
 
+    /// Keeps the handshakes, because a RST may still arrive before the killed process has closed its listener.
     pub(super) fn forget_connections_of_host(&mut self, ip: IpAddr) {
         self.closed.retain(|(local, _)| local.ip() != ip);
-        self.handshakes.retain(|(local, _), _| local.ip() != ip);
     }
 }
 
