@@ -64,9 +64,13 @@ impl Executor<'_> {
         {
             return Ok(true);
         }
-        let Ok(made) = self.dry_run_create::<K>(desired).await else { return Ok(true) };
-        let usual = pod_spec_or_service_ports(&made);
         let is_template = !desired["spec"]["template"].is_null();
+        let usual = match self.dry_run_create::<K>(desired).await {
+            Ok(made) => pod_spec_or_service_ports(&made),
+            Err(_) if is_template => return Ok(true),
+            // A quota or a policy may reject a second Service. The API server adds no ports.
+            Err(_) => pod_spec_or_service_ports(desired),
+        };
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without =
             if is_template { without_extra_fields } else { drift::without_extra_list_items };
