@@ -164,7 +164,10 @@ impl<'a> Placement<'a> {
 
     /// Returns a preference for the zones that the voters already have, which leaves the room in the others free.
     pub(super) fn occupied_zones(&self, identity: &ClusterIdentity) -> PreferredPlace {
-        let pods: Vec<u32> = self.pods.iter().flatten().copied().collect();
+        // One pod per zone, because the scheduler adds a pod affinity's weight for each pod that matches.
+        let zone = |pod: &u32| Some((FailureDomain::Zone.of_pod(self.observed, *pod)?, *pod));
+        let by_zone: BTreeMap<&str, u32> = self.pods.iter().flatten().filter_map(zone).collect();
+        let pods: Vec<u32> = by_zone.into_values().collect();
         let zones = self.names(FailureDomain::Zone, &pods);
         PreferredPlace { zones, ..self.selection_of_pods(identity, &pods) }
     }

@@ -1,6 +1,6 @@
 //! Keeps the failure tolerance through a membership change: steers new members, and finds those in the wrong place.
 //!
-//! Invariant: after [`MAX_MISPLACEMENTS`], no member is withdrawn or replaced for its place, so the change ends.
+//! Invariant: after [`MAX_MISPLACEMENTS`] of members that stay, no member is withdrawn or replaced for its place, so the change ends.
 
 use crate::{
     api::{FailureTolerance, Phase},
@@ -41,6 +41,16 @@ impl<'a> Spread<'a> {
         }
     }
 
+    /// Whether the spare has been recorded as misplaced. It stays, because its zone may have room for another member.
+    fn is_spare_recorded(&self) -> bool {
+        let spare = self.cluster.observed.claims.get(&self.cluster.desired.size);
+        spare.is_some_and(|it| self.failures.contains(&it.uid))
+    }
+
+    fn max_failures(&self) -> usize {
+        MAX_MISPLACEMENTS + usize::from(self.is_spare_recorded())
+    }
+
     fn is_crowded(&self, ordinal: u32) -> bool {
         ordinal < self.cluster.desired.size
             && has_place(self.cluster, ordinal)
@@ -52,7 +62,7 @@ impl<'a> Spread<'a> {
         let ClusterWithKnownMembers { desired, observed, .. } = self.cluster;
         // A change that goes on without a record, as under an older CRD, could not count its attempts.
         let has_attempts = match observed.status.membership_change {
-            Some(_) => self.failures.len() < MAX_MISPLACEMENTS,
+            Some(_) => self.failures.len() < self.max_failures(),
             None => {
                 observed.status.phase != Phase::Scaling && self.cluster.voter_count() > desired.size
             }
@@ -70,7 +80,7 @@ impl<'a> Spread<'a> {
 
     /// Whether the member `ordinal` has already found no room beside the spare, so that the spare must move first.
     pub(super) fn is_spare_in_the_way_of(&self, ordinal: u32) -> bool {
-        !self.failures.is_empty() && self.is_spare_in_zone_for(ordinal)
+        !self.failures.is_empty() && !self.is_spare_recorded() && self.is_spare_in_zone_for(ordinal)
     }
 
     /// Whether the new member `ordinal` should be scheduled again, with a new volume.
@@ -89,7 +99,8 @@ impl<'a> Spread<'a> {
         let learners = self.cluster.learners().map(|it| it.0).filter(is_misplaced);
         let volumes = learners.filter_map(|it| Some(&self.cluster.observed.claims.get(&it)?.uid));
         let new = volumes.filter(|it| !self.failures.contains(it));
-        self.failures.iter().chain(new).take(MAX_MISPLACEMENTS).cloned().collect()
+        let room = self.max_failures().saturating_sub(self.failures.len());
+        self.failures.iter().chain(new.take(room)).cloned().collect()
     }
 
     /// Returns where the next new pod should go. If the current voters are spread better than the goal, so are the next.
