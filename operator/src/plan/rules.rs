@@ -24,6 +24,7 @@ type PlannerRuleWithQuorum = fn(&ClusterWithKnownMembers<'_>, Timestamp) -> Plan
 /// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
 type PlannerRuleForQuorumLoss = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 
+const CLAIM_TEMPLATE_RULE: &str = "update the volume claim template";
 const ROLLING_RESTART_RULE: &str = "restart outdated members";
 
 /// The rules in priority order: repairs of pods, the membership procedure, and, once the
@@ -116,7 +117,7 @@ const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRu
     ("reclaim database space", defragment::defragment_or_disarm_nospace_alarm, None),
     // Late, because a role or a policy that forbids this must not block the other rules.
     (
-        "update the volume claim template",
+        CLAIM_TEMPLATE_RULE,
         |cluster, now| {
             PlannerRuleOutcome::from(claim_template::plan_claim_template_update(cluster, now))
         },
@@ -137,7 +138,7 @@ pub(crate) fn is_rolling_restart(plan: &Plan) -> bool {
 
 /// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
 ///
-/// While a voter is unhealthy, adding a learner comes after all other actions, because etcd may keep rejecting it.
+/// While a voter is unhealthy, adding a learner comes after the repairs, because etcd may keep rejecting it.
 pub(super) fn evaluate_rules_and_name_deciding_rule(
     cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
@@ -150,6 +151,9 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
     let (mut addition, mut waiting) = (None, None);
     let has_unhealthy_voter = cluster.gate.unhealthy_voters().next().is_some();
     for (name, rule, _) in PLANNER_RULES_BY_PRIORITY {
+        if addition.is_some() && name == CLAIM_TEMPLATE_RULE {
+            break;
+        }
         match restart_guard::guard_outcome(cluster, rule(cluster, now)) {
             action @ PlannerRuleOutcome::Act(Action::AddLearner { .. }) if has_unhealthy_voter => {
                 addition = Some((action, Some(name)));

@@ -45,10 +45,13 @@ pub(super) fn restart_follower(
         return None;
     }
     let followers = cluster.voters().filter(|it| Some(it.1.id) != observed.leader());
-    let ordinal = followers
+    let followers: Vec<u32> = followers
         .map(|it| it.0)
         .filter(|it| !would_pod_deletion_lose_data(desired, observed, *it))
-        .last()?;
+        .collect();
+    // The followers take turns, because a restart may be deferred, as on a cordoned node.
+    let turn = usize::try_from(now.duration_since(since).as_mins()).ok()?;
+    let ordinal = followers[turn.checked_rem(followers.len())?];
     action_to_restart_pod(observed, ordinal, RestartReason::MarkedInactive)
 }
 
