@@ -137,11 +137,11 @@ pub(super) fn look_up_pod_pvcs(
                 claim.text("/spec/volumeName")
             ));
         }
-        let is_bound =
-            !claim.text("/spec/volumeName").is_empty() && claim.text("/status/phase") == "Bound";
-        if is_bound {
+        // The PV controller binds a PVC that names its volume, whatever the binding mode.
+        let names_volume = !claim.text("/spec/volumeName").is_empty();
+        if names_volume && claim.text("/status/phase") == "Bound" {
             bound.push(claim);
-        } else if uses_delayed_binding(cluster, &claim) {
+        } else if !names_volume && uses_delayed_binding(cluster, &claim) {
             let volumes = matching_volumes(cluster, &claim);
             unbound.push((claim, volumes));
         } else {
