@@ -76,7 +76,9 @@ pub use waiting::Waiting;
 
 pub(crate) use crate::cluster::quorum::quorum_size;
 pub use crate::resources::{
-    kept_template::TemplateRepair, placement::PreferredPlace, seed_pod::InitialCluster,
+    kept_template::TemplateRepair,
+    placement::{PodSelection, PreferredPlace},
+    seed_pod::InitialCluster,
 };
 use crate::{
     api::{MembershipChange, NextStep},

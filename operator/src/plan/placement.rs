@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{PreferredPlace, quorum_size};
+use super::{PodSelection, PreferredPlace, quorum_size};
 use crate::{api::FailureTolerance, cluster::identity::ClusterIdentity, observe::Observed};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,7 +158,8 @@ impl<'a> Placement<'a> {
         PreferredPlace {
             avoided_zones: self.names(FailureDomain::Zone, &in_zones),
             avoided_nodes: self.names(FailureDomain::Node, &on_nodes),
-            ..self.selection_of_pods(identity, &in_zones)
+            zone_pods: self.selection_of_pods(identity, &in_zones),
+            ..PreferredPlace::default()
         }
     }
 
@@ -169,15 +170,32 @@ impl<'a> Placement<'a> {
         let by_zone: BTreeMap<&str, u32> = self.pods.iter().flatten().filter_map(zone).collect();
         let pods: Vec<u32> = by_zone.into_values().collect();
         let zones = self.names(FailureDomain::Zone, &pods);
-        PreferredPlace { zones, ..self.selection_of_pods(identity, &pods) }
+        let zone_pods = self.selection_of_pods(identity, &pods);
+        PreferredPlace { zones, zone_pods, ..PreferredPlace::default() }
     }
 
-    fn selection_of_pods(&self, identity: &ClusterIdentity, pods: &[u32]) -> PreferredPlace {
+    /// Returns `place`, changed so that even a node with another member is better than one of the `failed_nodes`.
+    pub(super) fn away_from(
+        &self,
+        identity: &ClusterIdentity,
+        failed_nodes: Vec<String>,
+        place: PreferredPlace,
+    ) -> PreferredPlace {
+        if failed_nodes.is_empty() {
+            return place;
+        }
+        let node = |pod: &u32| self.observed.pods.get(pod)?.node.as_ref();
+        let works = |pod: &u32| node(pod).is_some_and(|it| !failed_nodes.contains(it));
+        let pods: Vec<u32> = self.pods.iter().flatten().copied().filter(works).collect();
+        let working_pods = self.selection_of_pods(identity, &pods);
+        PreferredPlace { failed_nodes, working_pods, ..place }
+    }
+
+    fn selection_of_pods(&self, identity: &ClusterIdentity, pods: &[u32]) -> PodSelection {
         let revision_of = |pod: &u32| self.observed.pods.get(pod)?.stateful_set_revision.clone();
-        PreferredPlace {
-            pods: pods.iter().map(|it| identity.member_name(*it)).collect(),
+        PodSelection {
+            names: pods.iter().map(|it| identity.member_name(*it)).collect(),
             revisions: pods.iter().filter_map(revision_of).collect(),
-            ..PreferredPlace::default()
         }
     }
 

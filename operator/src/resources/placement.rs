@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::pod::HOSTNAME_LABEL;
+
 pub(crate) const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// The StatefulSet annotation with the numbers of terms that the operator has appended to the preferred node affinity
 /// and pod anti-affinity and affinity, as `NODE/ANTI/POD`. Earlier releases wrote only the first.
@@ -18,6 +20,9 @@ const TERMS_AGAINST_AVOIDED_ZONES: usize = 3;
 /// The default zone spread pulls towards an empty zone as strongly as node affinity can pull away from it. One term
 /// decides that tie, and does not outweigh the default anti-affinity.
 const TERMS_FOR_PREFERRED_ZONES: usize = 1;
+/// Two terms cancel those of the default anti-affinity, which pull as strongly towards an empty failed node as node
+/// affinity can pull away from it.
+const TERMS_FOR_WORKING_NODES: usize = 2;
 
 /// Where the scheduler should put a new member, if it can.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -26,12 +31,31 @@ pub struct PreferredPlace {
     pub zones: Vec<String>,
     pub avoided_zones: Vec<String>,
     pub avoided_nodes: Vec<String>,
-    /// The names of the member pods in the preferred or the avoided zones.
-    pub pods: Vec<String>,
-    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not act on a steered pod with such a name.
-    pub revisions: BTreeSet<String>,
+    /// The member pods in the preferred or the avoided zones.
+    pub zone_pods: PodSelection,
     /// The nodes whose kubelet does not start pods.
     pub failed_nodes: Vec<String>,
+    /// The member pods whose nodes are better than a failed one.
+    pub working_pods: PodSelection,
+}
+
+/// Member pods, by which pod affinity terms select a node or a zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct PodSelection {
+    pub names: Vec<String>,
+    /// The StatefulSet revisions of those pods. A pod keeps its terms, which must not act on a steered pod with such a name.
+    pub revisions: BTreeSet<String>,
+}
+
+impl PodSelection {
+    fn affinity_terms(&self, topology_key: &str, count: usize) -> Vec<Value> {
+        let pods = json!({"key": POD_NAME_LABEL, "operator": "In", "values": self.names});
+        let revisions = json!({"key": REVISION_LABEL, "operator": "In", "values": self.revisions});
+        let selector = json!({"matchExpressions": [pods, revisions]});
+        let term = json!({"topologyKey": topology_key, "labelSelector": selector});
+        let count = if self.revisions.is_empty() { 0 } else { count };
+        vec![json!({"weight": 100, "podAffinityTerm": term}); count]
+    }
 }
 
 impl PreferredPlace {
@@ -55,12 +79,7 @@ impl PreferredPlace {
 
     /// Returns `count` terms that select the `zones` by the pods in them.
     fn pod_affinity_terms(&self, zones: &[String], count: usize) -> Vec<Value> {
-        let pods = json!({"key": POD_NAME_LABEL, "operator": "In", "values": self.pods});
-        let revisions = json!({"key": REVISION_LABEL, "operator": "In", "values": self.revisions});
-        let selector = json!({"matchExpressions": [pods, revisions]});
-        let term = json!({"topologyKey": ZONE_LABEL, "labelSelector": selector});
-        let count = if zones.is_empty() || self.revisions.is_empty() { 0 } else { count };
-        vec![json!({"weight": 100, "podAffinityTerm": term}); count]
+        self.zone_pods.affinity_terms(ZONE_LABEL, if zones.is_empty() { 0 } else { count })
     }
 }
 
@@ -79,7 +98,8 @@ pub(crate) fn set_preferred_place(set: &mut Value, place: &PreferredPlace) {
     let mut old = old.as_str().unwrap_or_default().split('/').map(|it| it.parse().unwrap_or(0));
     let of_nodes = place.node_affinity_terms();
     let against = place.pod_affinity_terms(&place.avoided_zones, TERMS_AGAINST_AVOIDED_ZONES);
-    let towards = place.pod_affinity_terms(&place.zones, TERMS_FOR_PREFERRED_ZONES);
+    let mut towards = place.pod_affinity_terms(&place.zones, TERMS_FOR_PREFERRED_ZONES);
+    towards.extend(place.working_pods.affinity_terms(HOSTNAME_LABEL, TERMS_FOR_WORKING_NODES));
     if !of_nodes.is_empty() {
         let counts = format!("{}/{}/{}", of_nodes.len(), against.len(), towards.len());
         set["metadata"]["annotations"][PREFERRED_PLACE_ANNOTATION] = json!(counts);
@@ -128,9 +148,10 @@ mod tests {
             let mut set = original.clone();
             let node =
                 PreferredPlace { avoided_nodes: vec!["node-4".into()], ..Default::default() };
-            let (zones, pods) = (vec!["zone-a".to_owned()], vec!["demo-0".into()]);
+            let (zones, names) = (vec!["zone-a".to_owned()], vec!["demo-0".into()]);
             let revisions = ["demo-84785b7797".into()].into();
-            let base = PreferredPlace { pods, revisions, ..node.clone() };
+            let base =
+                PreferredPlace { zone_pods: PodSelection { names, revisions }, ..node.clone() };
             let against = PreferredPlace { avoided_zones: zones.clone(), ..base.clone() };
             let towards = PreferredPlace { zones, ..base };
             for (place, kind) in [(against, "podAntiAffinity"), (towards, "podAffinity")] {

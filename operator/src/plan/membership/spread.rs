@@ -104,7 +104,11 @@ impl<'a> Spread<'a> {
     }
 
     /// Returns where the next new pod should go. If the current voters are spread better than the goal, so are the next.
-    pub(super) fn preferred_place(&self, moves_voter: bool) -> PreferredPlace {
+    pub(super) fn preferred_place(
+        &self,
+        moves_voter: bool,
+        failed_nodes: Vec<String>,
+    ) -> PreferredPlace {
         let ClusterWithKnownMembers { desired, observed, .. } = self.cluster;
         // The StatefulSet may recreate a pod and its PVC before the operator has removed the member.
         let gets_new_volume = |ordinal: &u32| {
@@ -113,7 +117,7 @@ impl<'a> Spread<'a> {
             !(is_voter || has_place(self.cluster, *ordinal))
                 || claim.is_none_or(|it| it.terminating || !it.has_persistent_volume())
         };
-        match (0..desired.size).find(gets_new_volume) {
+        let place = match (0..desired.size).find(gets_new_volume) {
             Some(next) => {
                 let goal = combine(self.goal, current_tolerance(self.cluster), u32::max);
                 // Also a cluster that was never spread should survive a zone, unless that may take a shared node.
@@ -125,7 +129,8 @@ impl<'a> Spread<'a> {
                 self.staying.occupied_zones(&desired.identity)
             }
             None => PreferredPlace::default(),
-        }
+        };
+        self.staying.away_from(&desired.identity, failed_nodes, place)
     }
 }
 

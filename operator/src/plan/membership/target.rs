@@ -93,10 +93,10 @@ pub(in crate::plan) fn choose_target<'a>(
             false => Ok(None),
         },
         vacancy: (needs_member && !cluster.has_learners()).then(|| cluster.lowest_free_ordinal()),
-        place: PreferredPlace {
-            failed_nodes: find_failed_nodes(cluster, now),
-            ..spread.preferred_place(replaced.is_some_and(|it| it.why == Departure::Misplaced))
-        },
+        place: spread.preferred_place(
+            replaced.is_some_and(|it| it.why == Departure::Misplaced),
+            find_failed_nodes(cluster, now),
+        ),
         spread,
     }
 }
