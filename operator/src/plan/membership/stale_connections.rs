@@ -30,8 +30,13 @@ pub(super) fn rejected_since(
     if recorded.is_some_and(|it| has_voter_restarted(cluster, it)) {
         return recorded;
     }
-    let is_unexplained =
-        is_same_step && was_rejected(observed) && cluster.gate.unhealthy_voters().next().is_none();
+    // While the restart is under way, the status no longer shows the rejection. If it is deferred, the step is retried.
+    let restart_period = REJECTION_TIMEOUT..REJECTION_TIMEOUT * 2;
+    let is_restart_due =
+        recorded.is_some_and(|it| restart_period.contains(&now.duration_since(it)));
+    let is_unexplained = is_same_step
+        && (was_rejected(observed) || is_restart_due)
+        && cluster.gate.unhealthy_voters().next().is_none();
     is_unexplained.then(|| recorded.unwrap_or(now))
 }
 
