@@ -65,6 +65,11 @@ monitoring:
   namespace: "" # defaults to the release namespace
   labels: {}
 
+# Restricts who can read the operator's metrics, which name every tenant's clusters.
+networkPolicy:
+  enabled: true
+  metricsFrom: [] # as in ingress.from; defaults to the release namespace, and monitoring.namespace or else "monitoring"
+
 # Replaces etcd-operator in the names of all objects.
 fullnameOverride: ""
 

@@ -1,4 +1,4 @@
-# The operator's ServiceAccount, RBAC roles, Deployment, PDB and metrics Service.
+# The operator's ServiceAccount, RBAC roles, Deployment, PDB, and the metrics' Service and NetworkPolicy.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -215,3 +215,21 @@ spec:
   selector: {app.kubernetes.io/name: etcd-operator}
   ports:
     - {name: http, port: 8080, targetPort: http}
+---
+# The metrics name every tenant's clusters. Kubernetes always admits the kubelet's probes.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: etcd-operator
+  namespace: etcd-operator-system
+  labels: {app.kubernetes.io/name: etcd-operator}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: etcd-operator}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: http}]
+      from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: monitoring}
