@@ -8,7 +8,7 @@ metadata:
   name: demo
 spec:
   size: 3
-  version: 3.6.17
+  version: 3.6.18
   tls: {}
   storage: {size: 8Gi}
   backup:

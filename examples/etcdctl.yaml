@@ -9,7 +9,7 @@ metadata:
 spec:
   containers:
     - name: etcdctl
-      image: gcr.io/etcd-development/etcd:v3.6.17
+      image: gcr.io/etcd-development/etcd:v3.6.18
       command: [etcdctl, watch, /nothing] # keeps the pod running: the image has no shell
       env:
         - {name: ETCDCTL_ENDPOINTS, value: "https://demo-client:2379"}

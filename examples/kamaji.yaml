@@ -50,7 +50,7 @@ metadata:
   namespace: kamaji-system
 spec:
   size: 3
-  version: 3.6.17
+  version: 3.6.18
   tls:
     issuerRef: {name: kamaji-etcd-ca}
     trustIssuerForClients: true

@@ -6,7 +6,7 @@ metadata:
   name: demo
 spec:
   size: 3
-  version: 3.6.17
+  version: 3.6.18
   tls:
     dnsNames: [etcd.example.org]
   storage: {size: 8Gi}

@@ -6,7 +6,7 @@ metadata:
   name: demo-restored
 spec:
   size: 3
-  version: 3.6.17
+  version: 3.6.18
   tls: {}
   storage: {size: 8Gi}
   bootstrap:

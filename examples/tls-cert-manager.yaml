@@ -32,7 +32,7 @@ metadata:
   name: demo
 spec:
   size: 3
-  version: 3.6.17
+  version: 3.6.18
   tls:
     issuerRef: {name: etcd-ca}
   storage: {size: 8Gi}

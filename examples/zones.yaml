@@ -5,7 +5,7 @@ metadata:
   name: demo
 spec:
   size: 5
-  version: 3.6.17
+  version: 3.6.18
   tls: {}
   storage:
     size: 20Gi

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "47"
+    etcd.etcd.io/crd-revision: "48"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -27,7 +27,7 @@ spec:
     - jsonPath: .status.readyReplicas
       name: Ready
       type: integer
-    - jsonPath: .spec.version
+    - jsonPath: .status.version
       name: Version
       type: string
     - jsonPath: .status.conditions[?(@.type=="Degraded")].reason
@@ -85,8 +85,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   encryption:
                     description: |-
-                      Encrypts all full backups and the change log with your own keys, in any store. If unset, anyone who can read the
-                      store can read the data.
+                      Encrypts all full backups and the change log with your own keys, in any store. If never set, anyone who can read the
+                      store can read the data. To stop encrypting, set this field to false. An object.
                     nullable: true
                     properties:
                       recipients:
@@ -97,7 +97,6 @@ spec:
                           description: A string.
                           x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
-                    type: object
                     x-kubernetes-preserve-unknown-fields: true
                   identitySecretRef:
                     description: >-
@@ -340,7 +339,7 @@ spec:
                       secretRef:
                         description: |-
                           Secret with credentials for the running cluster, needed if that cluster uses TLS or authentication. Must be in
-                          the same namespace, and requires `spec.tls`. Provide a client certificate (`ca.crt`, `tls.crt`, `tls.key`), a
+                          the same namespace, and requires TLS. Provide a client certificate (`ca.crt`, `tls.crt`, `tls.key`), a
                           login (`username`, `password`), or both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit
                           `peer-ca.key` if the old members trust this cluster's peer CA. An object.
                         nullable: true
@@ -646,13 +645,14 @@ spec:
               networkPolicy:
                 description: |-
                   If set, the operator creates a NetworkPolicy. Only members may then reach the peer port. `clientsFrom` and
-                  `metricsFrom` list the sources that may reach the client and metrics ports. An object.
+                  `metricsFrom` list the sources that may reach the client and metrics ports. To remove the policy, set this
+                  field to false. An object.
                 nullable: true
                 properties:
                   clientsFrom:
                     description: |-
                       Sources that may connect to the client port in addition to the operator, as in `ingress.from` of a
-                      NetworkPolicy. Defaults to all sources. A list.
+                      NetworkPolicy. Defaults to the last value, or else to all sources. A list.
                     items:
                       properties:
                         ipBlock:
@@ -729,8 +729,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   metricsFrom:
                     description: >-
-                      Sources that may scrape metrics in addition to the operator. Defaults to all
-                      sources. A list.
+                      Sources that may scrape metrics in addition to the operator. Defaults to the
+                      last value, or else to all sources. A list.
                     items:
                       properties:
                         ipBlock:
@@ -816,7 +816,7 @@ spec:
                   autoCompactionRetention:
                     description: |-
                       Amount of history that automatic compaction keeps: a duration such as 30m or 12h (a bare number means hours), or
-                      a number of revisions. 0 keeps all history. Defaults to one hour, or to 10000 revisions. A string.
+                      a number of revisions. 0 keeps all history. Defaults to the last value, or else to one hour, or to 10000 revisions. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   compactHashCheck:
@@ -1648,15 +1648,15 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   storageClassName:
                     description: |-
-                      StorageClass of the volumes. Defaults to the default StorageClass. After a change, the operator replaces the
+                      StorageClass of the volumes. Defaults to the last value, or else to the default StorageClass. After a change, the operator replaces the
                       members one at a time. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
               tls:
                 description: |-
-                  TLS for client and peer connections. If unset, connections are unencrypted, and anyone who can reach the ports
-                  can read and write all data. An object.
+                  TLS for client and peer connections. If unset, a new cluster requires TLS and client certificates, and a running
+                  cluster keeps its settings. With `mode: Disabled`, anyone who can reach the ports can read and write all data. An object.
                 nullable: true
                 properties:
                   clientCertificates:
@@ -1733,20 +1733,21 @@ spec:
                   trustJoinedCAForClients:
                     description: |-
                       Whether members accept client certificates signed by the CA of the etcd cluster that they joined (see
-                      `spec.bootstrap.join.secretRef`). If unset, members accept these certificates, and the `CertificatesValid`
+                      `spec.bootstrap.join.secretRef`). If never set, members accept these certificates, and the `CertificatesValid`
                       condition warns about it. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
               version:
-                default: "3.6.17"
                 description: |-
-                  Version of etcd, for example 3.6.17. It may be changed to any supported patch release, and to the next or
-                  the previous minor release; members are then restarted one at a time. A string.
+                  Version of etcd, for example 3.6.18. It may be changed to any supported patch release, and to the next or
+                  the previous minor release; members are then restarted one at a time. If unset, a running cluster keeps its version. A string.
                 x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the etcd cluster.
             nullable: true
             properties:
@@ -2073,6 +2074,13 @@ spec:
                     items:
                       type: string
                     type: array
+                  rejectedSince:
+                    description: |-
+                      Time since which etcd has rejected the next step, although all voters are healthy. After two minutes, the
+                      operator restarts one follower, which renews its connections.
+                    format: date-time
+                    nullable: true
+                    type: string
                   replaceAt:
                     description: >-
                       Time at which the operator replaces a voter that is down, if its successor has

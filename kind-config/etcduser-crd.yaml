@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "47"
+    etcd.etcd.io/crd-revision: "48"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdusers.etcd.etcd.io
@@ -70,6 +70,8 @@ spec:
             - clusterRef
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the user.
             nullable: true
             properties:

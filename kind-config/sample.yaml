@@ -6,7 +6,7 @@ metadata:
   name: demo
 spec:
   size: 1
-  version: 3.6.17
+  version: 3.6.18
   tls: {}
   storage:
     size: 1Gi

@@ -75,10 +75,10 @@ jobs:
     strategy:
       matrix:
         include:
-          - etcd: 3.5.21
-          - etcd: 3.6.16
+          - etcd: 3.5.37
+          - etcd: 3.6.18
           - etcd: 3.7.5
-          - {etcd: 3.6.17, versions: '--etcd "$RUNNER_TEMP/etcd"'} # also upgrades and downgrades
+          - {etcd: 3.6.18, versions: '--etcd "$RUNNER_TEMP/etcd"'} # also upgrades and downgrades
       fail-fast: false
     steps:
       - uses: actions/checkout@v7
@@ -91,7 +91,7 @@ jobs:
         if: matrix.versions
         run: |
           mkdir "$RUNNER_TEMP/etcd"
-          for version in 3.5.21 3.5.26 3.5.36 3.6.16 3.6.17 3.7.1; do
+          for version in 3.5.21 3.5.26 3.5.36 3.6.16 3.6.17 3.6.18 3.7.1 3.7.5; do
             curl -fsSL "https://github.com/etcd-io/etcd/releases/download/v$version/etcd-v$version-linux-amd64.tar.gz" |
               tar xz -C "$RUNNER_TEMP/etcd"
           done

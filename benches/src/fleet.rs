@@ -74,7 +74,7 @@ impl Fleet {
         let (clusters, name) = (self.cluster_api(cluster_index), cluster_name(cluster_index));
         let mut cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
-            "metadata": {"name": name}, "spec": {"size": self.members},
+            "metadata": {"name": name}, "spec": {"size": self.members, "tls": false},
         });
         if self.backups {
             cluster["spec"]["backup"] = json!({

@@ -16,8 +16,8 @@ use kube::client::ClientBuilder;
 use operator::{
     Backend, LeaderElectionConfig, Metrics, Options,
     agent::{
-        AgentCommand, AgentContext, open_directory, production_http_client, proxy_variables,
-        start_http_server,
+        AgentCommand, AgentContext, BackupJob, open_directory, production_http_client,
+        proxy_variables, start_http_server,
     },
     backend::{SystemClock, TcpDial},
     cluster::{identity, identity::DEFAULT_DOMAIN},
@@ -205,11 +205,29 @@ async fn run_agent(agent: &AgentCommand) -> ExitCode {
             _ => pending().boxed().shared(),
         },
     };
-    if let AgentCommand::Backup(job) = agent {
-        job.clean_up_partial_uploads();
-    }
-    let (code, message) = agent.run_to_exit_status(&context).await;
+    let (code, message) = match agent {
+        AgentCommand::Backup(job) => run_backup_in_private_directory(job, &context).await,
+        _ => agent.run_to_exit_status(&context).await,
+    };
     report_agent_exit(code, &message)
+}
+
+/// The staged snapshot is unencrypted, so other users must not read it, and it must not outlast the agent.
+async fn run_backup_in_private_directory(job: &BackupJob, context: &AgentContext) -> (u8, String) {
+    job.clean_up_partial_uploads();
+    let mut builder = tempfile::Builder::new();
+    #[cfg(unix)]
+    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+    let directory = match builder.prefix("snapshot-").tempdir_in(&job.staging) {
+        Ok(directory) => directory,
+        Err(error) => return (1, format!("failed to create a directory in --staging: {error}")),
+    };
+    let staging = directory.path().display().to_string();
+    let backup = AgentCommand::Backup(BackupJob { staging, ..job.clone() });
+    tokio::select! {
+        ended = backup.run_to_exit_status(context) => ended,
+        () = shutdown_signal() => (1, "a signal stopped the backup".to_owned()),
+    }
 }
 
 fn report_agent_exit(code: u8, message: &str) -> ExitCode {

@@ -135,9 +135,6 @@ fn no_default_stands_where_a_field_may_be_typed_in_another_way() {
     let spec = &cluster["properties"]["spec"];
     let mut found = Vec::new();
     defaults(spec, false, "spec", &mut found);
-    // `kubectl get` and `kubectl scale` want these two.
-    assert_eq!(found, ["spec.size", "spec.version"]);
-    for shown in ["size", "version"] {
-        assert!(spec["properties"][shown].get("default").is_some(), "{shown}");
-    }
+    // `kubectl scale` wants this one.
+    assert_eq!(found, ["spec.size"]);
 }

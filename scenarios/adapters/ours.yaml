@@ -6,6 +6,7 @@ create:
     size: ${size}
     version: ${version}
     image: ${image}
+    tls: false
     storage: {size: 2Gi, retentionPolicy: "${retention}"}
     options: {quotaBackendBytes: 2147483648}   # etcd's default, which the other operators use
 change:

@@ -72,7 +72,9 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         generation: metadata.generation.unwrap_or_default(),
         wanted: number(&spec["size"]),
         // The version may have a leading `v`, like an image tag.
-        version: string_or_empty(&spec["version"]).trim_start_matches('v').to_owned(),
+        version: string_or_empty(spec.get("version").unwrap_or(&status["version"]))
+            .trim_start_matches('v')
+            .to_owned(),
         memory_limit: optional_string(&spec["resources"]["limits"]["memory"]),
         storage_class: optional_string(&spec["storage"]["storageClassName"]),
         volume_size: optional_string(&spec["storage"]["size"]),

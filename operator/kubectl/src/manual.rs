@@ -33,7 +33,8 @@ pub fn find_section(name: &str) -> PluginResult<&'static str> {
 }
 
 /// Rewrites the relative links in a runbook section, so that they can be followed from a terminal. In a release build
-/// they become URLs. In other builds they become paths from the repository root.
+/// they become URLs. In other builds they become paths from the repository root. Leaves out the comments, which hold the
+/// commands of tests.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
     let root = if REPOSITORY_URL.is_empty() {
@@ -43,6 +44,8 @@ pub fn with_absolute_links(section: &str) -> String {
     };
     let (page, _) =
         RUNBOOKS.iter().find(|(_, text)| text.contains(section)).unwrap_or(&RUNBOOKS[0]);
+    let lines = section.split_inclusive('\n').filter(|it| !it.trim_start().starts_with("<!--"));
+    let section: String = lines.collect();
     let mut parts = section.split("](");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -104,6 +107,7 @@ mod tests {
     fn every_rewritten_link_names_a_file_of_the_repository() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let text: String = runbook_sections().map(with_absolute_links).collect();
+        assert!(!text.contains("<!--") && !text.contains("-->"), "a comment is printed");
         let links = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
         let files: Vec<&str> = links.filter(|link| !link.starts_with("http")).collect();
         assert!(files.len() > 10, "{files:?}");

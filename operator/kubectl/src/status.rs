@@ -100,7 +100,11 @@ pub async fn cluster_status(session: &Session, name: &str) -> PluginResult<Strin
 /// Returns a note if the status describes an older generation of the spec.
 fn format_outdated_status_note(cluster: &EtcdCluster) -> Option<String> {
     let current = cluster.metadata.generation?;
-    let observed = cluster.status.as_ref()?.observed_generation?;
+    let status = cluster.status.as_ref().filter(|it| !it.is_unreported())?;
+    if let Some(note) = status.describe_missing_shard() {
+        return Some(format!("Warning: {note}.\n\n"));
+    }
+    let observed = status.observed_generation?;
     // Kubernetes also raises the generation when a deletion starts.
     (observed < current && cluster.metadata.deletion_timestamp.is_none()).then(|| {
         format!(

@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! - The backup has every write acknowledged before the agent started.
-//! - The manifest is written last.
+//! - The manifest is written last, and not if two other voters contradict the snapshot.
 //! - A backup that is already in the store is not taken again.
 //!
 //! A recreated EtcdCluster may find its predecessor's backups in the store. Such a backup is reused only if
@@ -19,12 +19,14 @@ use super::{
     AgentContext, AgentOutcome, BackupJob, BackupManifest, SNAPSHOT_FILE, StoreError,
     backup_error::BackupError,
     catalog::{CatalogError, StoredBackup, find_backups_by_name, list_files_by_uid},
+    comparison::compare_with_other_voters,
     log::RevisionHistoryId,
     manifest::{
         COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION, PLAIN_SNAPSHOT_MANIFEST_VERSION,
         PLAIN_SNAPSHOT_SUFFIX, backup_file_stem, snapshot_suffix, truncate_public_key,
     },
     packing::{CompressingEncryptor, EncryptionRecipients},
+    protocol::VoterComparison,
     prune::prune_backups,
     restore_preflight, snapshot,
     snapshot::VerifiedSnapshot,
@@ -84,12 +86,16 @@ async fn take_and_upload_backup(
         let (member, sent) = (job.member.clone(), content.keys.revision);
         return Err(BackupError::Older { member, sent, confirmed });
     }
-    let manifest = build_manifest(job, report, content, checked);
+    let comparison = compare_with_other_voters(job, context, tls.as_ref(), &content.keys).await?;
+    let manifest = BackupManifest {
+        comparison: Some(comparison),
+        ..build_manifest(job, report, content, checked)
+    };
     info!(size = manifest.size, path = manifest.path, "uploading the snapshot");
     upload_snapshot(&staging, &file, encoder, store, &manifest).await?;
     upload_manifest(store, &manifest).await?;
     let done = AgentOutcome { backup: manifest, pruned: Vec::new() };
-    Ok(match &job.keep {
+    Ok(match job.keep.as_ref().filter(|_| comparison != VoterComparison::Disputed) {
         Some(rule) => prune_backups(store, job, rule, done).await,
         None => done,
     })
@@ -246,6 +252,7 @@ fn build_manifest(
         revision: content.keys.revision,
         compact_revision: content.keys.compact_revision,
         hash: content.keys.hash,
+        comparison: None,
         size: snapshot.size,
         sha256: snapshot.sha256,
         etcd_version: member.version,

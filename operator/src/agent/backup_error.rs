@@ -65,6 +65,11 @@ pub(crate) enum BackupError {
         /// The revision that the member had reached before the snapshot was requested.
         confirmed: i64,
     },
+    #[error(
+        "the snapshot from member {member} has other data than {}, so one of them is corrupt. The \
+         next attempt uses another member", others.join(" and ")
+    )]
+    Differs { member: String, others: Vec<String> },
     /// The check before an in-place restore failed: the files to restore are missing, unusable or cannot be read.
     #[error("the backup store cannot restore {0} now")]
     NoWay(String, #[source] Box<BackupFetchError>),
@@ -89,9 +94,12 @@ impl BackupError {
     pub(super) fn to_backup_wait_reason(&self) -> BackupWaitReason {
         use BackupError::*;
         match self {
-            Unreachable(..) | Behind(..) | Snapshot(..) | Unreadable(..) | Older { .. } => {
-                BackupWaitReason::MemberUnavailable
-            }
+            Unreachable(..)
+            | Behind(..)
+            | Snapshot(..)
+            | Unreadable(..)
+            | Older { .. }
+            | Differs { .. } => BackupWaitReason::MemberUnavailable,
             Upload(..) | Cut { .. } => BackupWaitReason::UploadFailed,
             NoWay(..) | NoKey(..) => BackupWaitReason::RestoreSourceUnusable,
             Store(_) | Unknown(_) | Several(_) | Unclear(_) | NotFound(_) | Recipients(_)

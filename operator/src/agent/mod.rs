@@ -10,6 +10,7 @@ mod backup;
 mod backup_error;
 mod backup_for_revision;
 mod catalog;
+mod comparison;
 mod data_dir;
 mod fetch;
 mod fetch_error;
@@ -105,6 +106,9 @@ pub struct BackupJob {
     /// Host of the member to take the snapshot from.
     #[arg(long)]
     pub member: String,
+    /// Host of another voter; may be repeated. The backup fails if two of these voters have other data than the snapshot.
+    #[arg(long = "compare-with", value_name = "HOST")]
+    pub other_voters: Vec<String>,
     /// Client port of the member.
     #[arg(long, default_value_t = crate::cluster::identity::CLIENT_PORT)]
     pub port: u16,

@@ -70,6 +70,9 @@ pub(crate) struct BackupManifest {
     pub compact_revision: i64,
     /// etcd's own hash (`HashKV`) of all keys at `revision`.
     pub hash: u32,
+    /// How `hash` compared with that of other voters. `None` if that was not recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<VoterComparison>,
     /// The snapshot's size in bytes, before compression and encryption.
     pub size: u64,
     /// The SHA-256 of the snapshot's database. etcd appends this same hash to the snapshot, as the last 32 bytes.
@@ -90,6 +93,16 @@ pub(crate) struct BackupManifest {
     /// The `age` public keys that the snapshot is encrypted to. Post-quantum keys are truncated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recipients: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum VoterComparison {
+    Same,
+    /// One voter had other data, and no third could say which is right.
+    Disputed,
+    /// There was no other voter, none answered, or its history was compacted to another revision.
+    #[serde(other)]
+    Inconclusive,
 }
 
 /// The result that a successful agent reports to the operator.

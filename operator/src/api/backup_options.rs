@@ -39,8 +39,8 @@ pub struct BackupOptions {
     /// Compression of full backups. If unset, they are not compressed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<Compression>,
-    /// Encrypts all full backups and the change log with your own keys, in any store. If unset, anyone who can read the
-    /// store can read the data.
+    /// Encrypts all full backups and the change log with your own keys, in any store. If never set, anyone who can read the
+    /// store can read the data. To stop encrypting, set this field to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
     /// Secret with `age-keygen` key files, used to decrypt backups for drills and restores. Not needed to take backups.

@@ -27,7 +27,7 @@ pub struct Join {
     #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 512)))]
     pub endpoints: Vec<String>,
     /// Secret with credentials for the running cluster, needed if that cluster uses TLS or authentication. Must be in
-    /// the same namespace, and requires `spec.tls`. Provide a client certificate (`ca.crt`, `tls.crt`, `tls.key`), a
+    /// the same namespace, and requires TLS. Provide a client certificate (`ca.crt`, `tls.crt`, `tls.key`), a
     /// login (`username`, `password`), or both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit
     /// `peer-ca.key` if the old members trust this cluster's peer CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -19,6 +19,7 @@ use super::{
     Maintenance, NetworkPolicyOptions, PodMetadata, PodTemplate, Storage, TlsOptions,
     encryption::{mentions_encryption, redact_secret_keys},
     input::{ParsedSpec, spec_schema},
+    omitted_fields::OmittedFields,
     pod_template::OPERATOR_METADATA_KEY_PREFIX,
     schema,
     version::DEFAULT_VERSION,
@@ -55,7 +56,7 @@ pub const FENCED_ANNOTATION: &str = "etcd.etcd.io/fenced";
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
     printcolumn(name = "Size", type_ = "integer", json_path = ".spec.size"),
     printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
-    printcolumn(name = "Version", type_ = "string", json_path = ".spec.version"),
+    printcolumn(name = "Version", type_ = "string", json_path = ".status.version"),
     printcolumn(
         name = "Health",
         type_ = "string",
@@ -87,8 +88,8 @@ pub struct EtcdClusterSpec {
     #[schemars(range(min = 0, max = 9))]
     pub size: u32,
 
-    /// Version of etcd, for example 3.6.17. It may be changed to any supported patch release, and to the next or
-    /// the previous minor release; members are then restarted one at a time.
+    /// Version of etcd, for example 3.6.18. It may be changed to any supported patch release, and to the next or
+    /// the previous minor release; members are then restarted one at a time. If unset, a running cluster keeps its version.
     #[serde(default = "default_version")]
     #[schemars(length(max = 32))]
     pub version: String,
@@ -141,13 +142,14 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_service: Option<ClientService>,
 
-    /// TLS for client and peer connections. If unset, connections are unencrypted, and anyone who can reach the ports
-    /// can read and write all data.
+    /// TLS for client and peer connections. If unset, a new cluster requires TLS and client certificates, and a running
+    /// cluster keeps its settings. With `mode: Disabled`, anyone who can reach the ports can read and write all data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsOptions>,
 
     /// If set, the operator creates a NetworkPolicy. Only members may then reach the peer port. `clientsFrom` and
-    /// `metricsFrom` list the sources that may reach the client and metrics ports.
+    /// `metricsFrom` list the sources that may reach the client and metrics ports. To remove the policy, set this
+    /// field to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkPolicyOptions>,
 
@@ -168,6 +170,10 @@ pub struct EtcdClusterSpec {
     #[serde(skip_serializing_if = "super::always_skip_serializing")]
     #[schemars(skip)]
     pub(crate) encryption_unclear: bool,
+
+    #[serde(skip_serializing_if = "super::always_skip_serializing")]
+    #[schemars(skip)]
+    pub(crate) omitted: OmittedFields,
 }
 
 impl<'de> Deserialize<'de> for EtcdClusterSpec {
@@ -179,6 +185,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         let wants_encryption = OversizedSpec::from_spec(&written)
             .map_or_else(|| mentions_encryption(&written), |it| it.mentions_encryption);
         let mut input = ParsedSpec::parse(written, &SCHEMA);
+        let omitted = OmittedFields::find(|path| input.mentions(path));
         let version: Option<String> = input.take_field("version");
         let mut spec = Self {
             size: input.take_field("size").unwrap_or_else(default_size),
@@ -201,6 +208,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
             bootstrap: input.take_field("bootstrap"),
             refused: Vec::new(),
             encryption_unclear: false,
+            omitted,
         };
         spec.refused = input.parse_errors_or_validate(|| spec.validation_errors());
         if spec.refused.is_empty() {

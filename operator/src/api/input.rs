@@ -35,6 +35,8 @@ pub(super) const RESTORE_TARGET_SCHEMA_FORMAT: &str = "restore-target";
 pub(super) struct ParsedSpec {
     fields: Map<String, Value>,
     errors: Vec<SpecError>,
+    /// The paths of the objects that are set to `false`.
+    turned_off: Vec<String>,
 }
 
 /// Returns the schema of `spec` in a CRD, without descriptions.
@@ -63,12 +65,23 @@ impl ParsedSpec {
     pub(super) fn parse(raw_spec: Value, schema: &Value) -> Self {
         if let Some(over_limit) = OversizedSpec::from_spec(&raw_spec) {
             let errors = vec![SpecError::for_spec_too_large_or_deep(&over_limit.message())];
-            return Self { fields: Map::new(), errors };
+            return Self { fields: Map::new(), errors, turned_off: Vec::new() };
         }
-        let mut errors = Vec::new();
-        let read = SpecParser(&mut errors).parse_value(raw_spec, schema, "spec");
+        let mut parser = SpecParser::default();
+        let read = parser.parse_value(raw_spec, schema, "spec");
         let fields = if let Some(Value::Object(fields)) = read { fields } else { Map::new() };
-        Self { fields, errors }
+        Self { fields, errors: parser.errors, turned_off: parser.turned_off }
+    }
+
+    /// Whether the spec gives the field at the dotted `path` a value, or sets it or a parent to `false`.
+    pub(super) fn mentions(&self, path: &str) -> bool {
+        let mut names = path.split('.');
+        let top = names.next().and_then(|it| self.fields.get(it));
+        let is_within = |parent: &str| {
+            path.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        };
+        top.is_some_and(|top| names.try_fold(top, |value, name| value.get(name)).is_some())
+            || self.turned_off.iter().filter_map(|it| it.strip_prefix("spec.")).any(is_within)
     }
 
     /// Removes and deserializes a field. Returns `None` if it is absent or invalid.
@@ -98,11 +111,15 @@ impl ParsedSpec {
 }
 
 /// Walks a value and its schema together, normalizing the value and collecting errors.
-struct SpecParser<'a>(&'a mut Vec<SpecError>);
+#[derive(Default)]
+struct SpecParser {
+    errors: Vec<SpecError>,
+    turned_off: Vec<String>,
+}
 
-impl SpecParser<'_> {
+impl SpecParser {
     fn record_error(&mut self, path: &str, message: String) -> Option<Value> {
-        SpecError::new(path, &message).append_to_capped_list(self.0);
+        SpecError::new(path, &message).append_to_capped_list(&mut self.errors);
         None
     }
 
@@ -135,7 +152,10 @@ impl SpecParser<'_> {
             Value::Bool(false) if has("mode") => {
                 Map::from_iter([("mode".into(), "Disabled".into())])
             }
-            Value::Bool(false) => return None,
+            Value::Bool(false) => {
+                self.turned_off.push(path.to_owned());
+                return None;
+            }
             Value::Bool(true) => Map::new(),
             bare => {
                 let shorthand = FIELDS_WITH_SCALAR_SHORTHAND.into_iter().find(|name| has(name));
@@ -149,7 +169,7 @@ impl SpecParser<'_> {
                 Map::from_iter([(name.to_owned(), bare)])
             }
         };
-        let before = SpecError::total_error_count(self.0);
+        let before = SpecError::total_error_count(&self.errors);
         let mut read = Map::new();
         for (name, value) in drop_defaults_of_miscapitalized_fields(written, schema) {
             let Some((name, schema)) = self.resolve_field_name_and_schema(name, schema, path)
@@ -166,7 +186,7 @@ impl SpecParser<'_> {
         let required = schema["required"].as_array().into_iter().flatten();
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
-            Some(_) if SpecError::total_error_count(self.0) > before => None,
+            Some(_) if SpecError::total_error_count(&self.errors) > before => None,
             Some(name) => self.record_error(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }

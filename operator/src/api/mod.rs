@@ -12,6 +12,7 @@ mod cluster;
 mod conditions;
 mod defragmentation;
 mod encryption;
+mod etcd_bugs;
 mod field_selector;
 mod flags;
 mod input;
@@ -22,6 +23,7 @@ mod membership_change;
 pub(crate) mod mounts;
 mod network_policy;
 mod next_step;
+mod omitted_fields;
 mod options;
 mod permissive_crd;
 mod pod_security;
@@ -108,7 +110,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 47;
+pub(crate) const CRD_REVISION: u32 = 48;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {

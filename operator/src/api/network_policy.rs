@@ -14,12 +14,12 @@ use super::schema;
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicyOptions {
     /// Sources that may connect to the client port in addition to the operator, as in `ingress.from` of a
-    /// NetworkPolicy. Defaults to all sources.
+    /// NetworkPolicy. Defaults to the last value, or else to all sources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::network_policy_peers_schema")]
     pub clients_from: Option<Vec<NetworkPolicyPeer>>,
 
-    /// Sources that may scrape metrics in addition to the operator. Defaults to all sources.
+    /// Sources that may scrape metrics in addition to the operator. Defaults to the last value, or else to all sources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::network_policy_peers_schema")]
     pub metrics_from: Option<Vec<NetworkPolicyPeer>>,

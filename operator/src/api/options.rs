@@ -30,7 +30,7 @@ pub struct EtcdOptions {
     pub auto_compaction_mode: Option<AutoCompactionMode>,
 
     /// Amount of history that automatic compaction keeps: a duration such as 30m or 12h (a bare number means hours), or
-    /// a number of revisions. 0 keeps all history. Defaults to one hour, or to 10000 revisions.
+    /// a number of revisions. 0 keeps all history. Defaults to the last value, or else to one hour, or to 10000 revisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub auto_compaction_retention: Option<String>,

@@ -32,11 +32,11 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 
 /// An object that has one of these fields may also be written as a scalar. For example, `clusterRef: demo` is short for
 /// `clusterRef: {name: demo}`.
-const FIELDS_OF_OBJECTS_WITH_SHORTHAND: [&str; 5] =
-    ["clientsFrom", "mode", "name", "schedule", "size"];
+const FIELDS_OF_OBJECTS_WITH_SHORTHAND: [&str; 6] =
+    ["clientsFrom", "mode", "name", "recipients", "schedule", "size"];
 
-/// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
-const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
+/// The `spec` fields whose defaults stay in the installed CRD, because `kubectl scale` needs a value.
+const FIELDS_WITH_CRD_DEFAULTS: [&str; 1] = ["size"];
 
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
@@ -77,6 +77,11 @@ pub(super) fn relax_crd_validation(
         }
         // A rejected status is never written, so clients that wait for it would get no feedback.
         strip_validation_rules(&mut schema["properties"]["status"]);
+        // Helm and Flux take an object without a status for ready.
+        let status = &mut schema["properties"]["status"];
+        if status["properties"]["observedGeneration"].is_object() {
+            status["default"] = json!({"observedGeneration": -1});
+        }
         let spec = &mut schema["properties"]["spec"];
         relax_schema(spec, retained);
         enforce_schema_type(spec, "object");

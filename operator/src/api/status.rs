@@ -160,6 +160,24 @@ impl EtcdClusterStatus {
     /// Reason for `Available=False`: the cluster has quorum, but the client Service has no endpoint.
     pub(crate) const NO_ENDPOINTS: &str = "NoEndpoints";
 
+    /// The value of `shardLease` after a shard has released the cluster, and before another has claimed it.
+    pub(crate) const NO_SHARD: &str = "none";
+
+    /// Whether this is only the CRD's default, because no operator has reported on the cluster.
+    #[must_use]
+    pub fn is_unreported(&self) -> bool {
+        self.observed_generation == Some(-1) && self.conditions.is_empty()
+    }
+
+    /// Returns a sentence that says so, if no shard manages the cluster.
+    #[must_use]
+    pub fn describe_missing_shard(&self) -> Option<&'static str> {
+        (self.shard_lease.as_deref() == Some(Self::NO_SHARD)).then_some(
+            "no shard manages this cluster, so nothing repairs it, and its status is outdated. Check \
+             that its labels match the selectors of a running shard",
+        )
+    }
+
     /// Whether `Available` says that etcd itself serves requests, even if the client Service has no endpoint.
     pub(crate) fn reports_quorum(&self) -> bool {
         let mut available = self.conditions.iter().filter(|it| it.type_ == AVAILABLE);

@@ -18,7 +18,7 @@ pub struct Storage {
     #[schemars(schema_with = "schema::quantity_schema")]
     pub size: Quantity,
 
-    /// StorageClass of the volumes. Defaults to the default StorageClass. After a change, the operator replaces the
+    /// StorageClass of the volumes. Defaults to the last value, or else to the default StorageClass. After a change, the operator replaces the
     /// members one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,

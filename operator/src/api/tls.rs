@@ -40,7 +40,7 @@ pub struct TlsOptions {
     pub trust_issuer_for_clients: Option<bool>,
 
     /// Whether members accept client certificates signed by the CA of the etcd cluster that they joined (see
-    /// `spec.bootstrap.join.secretRef`). If unset, members accept these certificates, and the `CertificatesValid`
+    /// `spec.bootstrap.join.secretRef`). If never set, members accept these certificates, and the `CertificatesValid`
     /// condition warns about it.
     #[serde(rename = "trustJoinedCAForClients", default, skip_serializing_if = "Option::is_none")]
     pub trust_joined_ca_for_clients: Option<bool>,

@@ -2,6 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
+use super::etcd_bugs::{EtcdBug, first_patch_without_bugs};
+
 /// An etcd release version, `MAJOR.MINOR.PATCH`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EtcdVersion {
@@ -13,51 +15,22 @@ pub struct EtcdVersion {
 /// Maximum number of concurrent learners on etcd versions where the limit is configurable. etcd's default is 1.
 pub(crate) const MAX_LEARNERS: usize = 2;
 
-struct MinorRelease {
-    minor: u16,
-    /// The lowest patch number that `spec.version` may be set to, for example 5 for 3.6.5. Checked when a cluster is
-    /// created or changes its version.
-    least: u16,
-    /// A description of the known bug that rules out patch releases older than `least`.
-    fault: &'static str,
-    /// The lowest patch of the previous minor release that can be upgraded to this one. For 3.6 the value is 26,
-    /// because 3.6 members can share a cluster only with 3.5.26 or later.
-    min_previous_patch: u16,
-    /// The first patch number with the fix for GHSA-xg4h-6gfc-h4m8. That vulnerability lets a user who may read one key
-    /// watch every key that sorts after it.
-    watch_leak_fix: u16,
-}
+/// The supported minor releases of etcd 3, each with the lowest patch of the previous one that can be upgraded to it.
+/// Sources: etcd's guides "Upgrade etcd from 3.5 to 3.6" and "from 3.6 to 3.7". After an upgrade from a release before
+/// 3.5.26, removed members can reappear and voters can become learners (etcd issues 20967, 19557).
+const MINOR_RELEASES: [(u16, u16); 3] = [(5, 0), (6, 26), (7, 11)];
 
-/// The first and last etcd versions in which a bug makes watches use more memory (etcd issue 21355, fixed in 3.6.9).
-const WATCH_MEMORY_BUG_VERSIONS: (EtcdVersion, EtcdVersion) =
-    (EtcdVersion { major: 3, minor: 6, patch: 5 }, EtcdVersion { major: 3, minor: 6, patch: 8 });
-
-/// The supported minor releases. Sources: etcd's changelogs and its guides "Upgrade etcd from 3.5 to 3.6" and "from 3.6
-/// to 3.7". An upgrade to 3.6 must start from 3.5.26 or later. Otherwise removed members can reappear and voters can
-/// become learners (etcd issues 20967, 19557).
-static MINOR_RELEASES: [MinorRelease; 3] = [
-    MinorRelease {
-        minor: 5,
-        least: 6,
-        fault: "a member that is killed may lose acknowledged writes",
-        min_previous_patch: 0,
-        watch_leak_fix: 33,
-    },
-    MinorRelease {
-        minor: 6,
-        least: 5,
-        fault: "a member may fail to restart after another member was removed",
-        min_previous_patch: 26,
-        watch_leak_fix: 14,
-    },
-    MinorRelease { minor: 7, least: 0, fault: "", min_previous_patch: 11, watch_leak_fix: 1 },
+/// The bugs that rule out a version when a cluster is created or changes its version.
+const UNACCEPTABLE_BUGS: [(EtcdBug, &str); 2] = [
+    (EtcdBug::LosesWritesInCrash, "a member that is killed may lose acknowledged writes"),
+    (EtcdBug::FailsAfterRemoval, "a member may fail to restart after another member was removed"),
 ];
 
 /// The supported minor releases, formatted for messages.
 pub const SUPPORTED_VERSIONS: &str = "3.5, 3.6 or 3.7";
 
 /// Version used when `spec.version` is unset: the latest patch of a minor release with a long production record.
-pub const DEFAULT_VERSION: &str = "3.6.17";
+pub const DEFAULT_VERSION: &str = "3.6.18";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VersionChangeError {
@@ -118,10 +91,10 @@ impl VersionChangeError {
     /// Returns a version that `spec.version` can name now, on the way to the refused one.
     pub(crate) fn next_possible_version(self) -> EtcdVersion {
         // These patch releases have no known bug, and can share a cluster with both neighbouring minor releases.
-        let sound = |version: EtcdVersion, minor| {
-            let version = EtcdVersion { minor, ..version };
-            let patch = version.minor_release_info().map_or(0, |it| it.watch_leak_fix);
-            EtcdVersion { patch, ..version }
+        let sound = |version, minor| EtcdVersion {
+            minor,
+            patch: first_patch_without_bugs(minor),
+            ..version
         };
         match self {
             Self::Downgrade { from, .. } => sound(from, from.minor - 1),
@@ -151,6 +124,8 @@ pub(crate) struct RunningVersionRange {
     pub latest: EtcdVersion,
     /// The oldest version that any member runs. Its minor release determines etcd's cluster version.
     pub earliest: EtcdVersion,
+    /// Whether the members' logs may have entries that etcd 3.5 wrote.
+    pub may_have_run_3_5: bool,
 }
 
 impl RunningVersionRange {
@@ -164,7 +139,7 @@ impl RunningVersionRange {
     /// Checks that the cluster can move to version `to`. etcd upgrades and downgrades one minor release at a time (see
     /// "Upgrading etcd clusters" and "Downgrading etcd clusters" in its documentation).
     pub(crate) fn check_version_change_to(self, to: EtcdVersion) -> Result<(), VersionChangeError> {
-        let Self { latest, earliest } = self;
+        let Self { latest, earliest, may_have_run_3_5 } = self;
         if [latest, earliest].contains(&to) {
             return Ok(());
         }
@@ -185,6 +160,10 @@ impl RunningVersionRange {
         let least = EtcdVersion { patch: to.min_patch_to_upgrade_from(), ..earliest };
         if to.is_later_minor_than(latest) && earliest < least {
             return Err(VersionChangeError::TooEarly { from: earliest, to, least });
+        }
+        if may_have_run_3_5 && earliest.version_fixing(EtcdBug::PanicsOnWalOf35).is_none() {
+            let fault = "a member that has run etcd 3.5 may panic at every start";
+            to.check_lacks(EtcdBug::PanicsOnWalOf35, fault)?;
         }
         Ok(())
     }
@@ -238,33 +217,36 @@ impl EtcdVersion {
         if (self.major, self.minor) >= (3, 6) { MAX_LEARNERS } else { 1 }
     }
 
-    fn minor_release_info(self) -> Option<&'static MinorRelease> {
-        MINOR_RELEASES.iter().find(|release| (self.major, self.minor) == (3, release.minor))
-    }
-
     fn min_patch_to_upgrade_from(self) -> u16 {
-        self.minor_release_info().map_or(0, |release| release.min_previous_patch)
+        MINOR_RELEASES.iter().find(|it| (self.major, self.minor) == (3, it.0)).map_or(0, |it| it.1)
     }
 
     #[must_use]
     pub fn is_supported(self) -> bool {
-        self.minor_release_info().is_some()
+        MINOR_RELEASES.iter().any(|it| (self.major, self.minor) == (3, it.0))
+    }
+
+    /// Returns the first patch release with the fix, if this version has `bug`.
+    fn version_fixing(self, bug: EtcdBug) -> Option<Self> {
+        let patch = bug.patch_with_fix(self.minor, self.patch).filter(|_| self.major == 3)?;
+        Some(Self { patch, ..self })
+    }
+
+    fn check_lacks(self, bug: EtcdBug, fault: &'static str) -> Result<(), BuggyEtcdVersionError> {
+        let error = |least| Err(BuggyEtcdVersionError { version: self, fault, least });
+        self.version_fixing(bug).map_or(Ok(()), error)
     }
 
     /// Checks that this version has no known bug that can lose members or data.
     pub(crate) fn check_known_bugs(self) -> Result<(), BuggyEtcdVersionError> {
-        let faulty = self.minor_release_info().filter(|release| self.patch < release.least);
-        let Some(release) = faulty else { return Ok(()) };
-        let least = Self { patch: release.least, ..self };
-        Err(BuggyEtcdVersionError { version: self, fault: release.fault, least })
+        UNACCEPTABLE_BUGS.into_iter().try_for_each(|(bug, fault)| self.check_lacks(bug, fault))
     }
 
     /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The
     /// vulnerability lets a user watch keys without permission to read them.
     #[must_use]
     pub(crate) fn version_fixing_watch_vulnerability(self) -> Option<Self> {
-        let patch = self.minor_release_info()?.watch_leak_fix;
-        (self.patch < patch).then_some(Self { patch, ..self })
+        self.version_fixing(EtcdBug::WatchLeak)
     }
 
     /// Whether this version has feature gates (3.6 and later). Earlier versions use `experimental-*` flags instead.
@@ -273,31 +255,23 @@ impl EtcdVersion {
         (self.major, self.minor) >= (3, 6)
     }
 
-    /// Whether defragmentation is safe. Before 3.5.23 and 3.6.5, a member that receives a snapshot while defragmenting
-    /// can end up with inconsistent data (etcd's changelogs).
     #[must_use]
     pub(crate) fn is_defragmentation_safe(self) -> bool {
-        match (self.major, self.minor) {
-            (3, 5) => self.patch >= 23,
-            (3, 6) => self.patch >= 5,
-            newer => newer > (3, 6),
-        }
+        (self.major, self.minor) >= (3, 5)
+            && self.version_fixing(EtcdBug::DefragmentationRace).is_none()
     }
 
-    /// Whether the compaction hash check is safe to enable. Before 3.5.10, a member that restarts during a compaction
-    /// computes a wrong hash, and the cluster stops accepting writes (etcd issue 15919).
     #[must_use]
     pub(crate) fn is_compact_hash_check_safe(self) -> bool {
-        self >= Self { major: 3, minor: 5, patch: 10 }
+        self.version_fixing(EtcdBug::WrongCompactionHash).is_none()
     }
 
     #[must_use]
     pub(crate) fn known_issue_warning(self) -> Option<&'static str> {
-        let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
-        (first..=last).contains(&self).then_some(
+        self.version_fixing(EtcdBug::WatchesUseMoreMemory).map(|_| {
             "warning: a bug in the target version makes watches use more memory, so prefer 3.6.9 \
-             or later",
-        )
+             or later"
+        })
     }
 
     /// Whether `/livez` and `/readyz` exist (backported to 3.5.11).
@@ -350,8 +324,8 @@ mod tests {
     /// Checks a move to `to` for members that run `earliest` and `latest`, and returns the condition reason on failure.
     fn check_path(earliest: &str, latest: &str, to: &str) -> Result<(), &'static str> {
         let (earliest, latest) = (parse_version(earliest), parse_version(latest));
-        let path =
-            RunningVersionRange { latest, earliest }.check_version_change_to(parse_version(to));
+        let path = RunningVersionRange { latest, earliest, may_have_run_3_5: true }
+            .check_version_change_to(parse_version(to));
         path.map_err(VersionChangeError::condition_reason)
     }
 
@@ -359,14 +333,16 @@ mod tests {
     fn versions_go_up_one_minor_at_a_time_and_from_a_patch_that_is_ready() {
         let may = |from: &str, to: &str| {
             let running = parse_version(from);
-            let path = RunningVersionRange { latest: running, earliest: running }
-                .check_version_change_to(parse_version(to));
+            let path =
+                RunningVersionRange { latest: running, earliest: running, may_have_run_3_5: true }
+                    .check_version_change_to(parse_version(to));
             path.map_err(VersionChangeError::condition_reason)
         };
         assert_eq!(may("3.5.21", "3.5.21"), Ok(()));
         assert_eq!(may("3.5.21", "3.5.30"), Ok(()));
         assert_eq!(may("3.5.26", "3.6.16"), Ok(()));
         assert_eq!(may("3.6.11", "3.7.4"), Ok(()));
+        assert_eq!(may("3.6.17", "3.7.3"), Err("UpgradePathRefused"));
         assert_eq!(may("3.5.25", "3.6.16"), Err("UpgradePathRefused"));
         assert_eq!(may("3.6.10", "3.7.4"), Err("UpgradePathRefused"));
         assert_eq!(may("3.5.30", "3.7.4"), Err("UpgradePathRefused"));

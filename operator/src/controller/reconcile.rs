@@ -49,11 +49,9 @@ pub(super) async fn reconcile_cluster(
     }
     let done = async {
         check_bootstrap_spec_not_pruned(cluster, context).await?;
-        run_reconcile_rounds(
-            &resolve_valid_spec(cluster, set.as_deref(), &context.options.policy)?,
-            context,
-        )
-        .await
+        let claims = |it: &_| context.stores.member_claims(&context.indexes.claims, it, cluster);
+        let valid = resolve_valid_spec(cluster, set.as_deref(), claims, &context.options.policy)?;
+        run_reconcile_rounds(&valid, context).await
     }
     .await;
     let Err(ReconcileFailed::Invalid(invalid)) = done else { return done };

@@ -106,6 +106,7 @@ impl ReconcileContext {
             policy: self.options.policy.clone(),
             clusters: self.clusters.clone(),
             stores: self.stores.clone(),
+            indexes: self.indexes.clone(),
             filled: caches_synced,
             shard: Arc::clone(&self.shard),
             pods: watches.pod_store.clone(),

@@ -511,8 +511,11 @@ impl Executor<'_> {
         {
             return Ok(());
         }
-        applied
+        let applied = applied
             .map_err(|source| new_write_error("apply", &K::kind(&()), name.to_owned(), source))?;
+        if let Some(version) = applied.resource_version().filter(|it| Some(it) == seen.as_ref()) {
+            self.memory.record_rewritten_object(self.cluster, object.clone(), rendered, version);
+        }
         self.memory.record_applied_object(self.cluster, object, rendered, seen);
         Ok(())
     }

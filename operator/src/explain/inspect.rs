@@ -77,7 +77,9 @@ async fn observe_and_explain(
     if let Some(other) = detect_other_operator(&cluster, set.as_deref(), &stores.claims) {
         return Err(ExplainFailed::OtherOperator(other.describe(namespace, name)));
     }
-    let valid = resolve_valid_spec(&cluster, set.as_deref(), &Default::default())?;
+    let index = ClusterIndexes::from_current_objects(&stores).claims;
+    let claims = |it: &_| stores.member_claims(&index, it, &cluster);
+    let valid = resolve_valid_spec(&cluster, set.as_deref(), claims, &Default::default())?;
     let identity = cluster_identity(&valid.cluster, domain)?;
     let certificates = read_current_certificates(&backend.kube, &identity).await;
     let certificates =

@@ -344,7 +344,7 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
 }
 
 fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(observed.status.describe_missing_shard().map(str::to_owned));
     let is_any_ready = observed.pods.values().any(|pod| pod.ready);
     if is_any_ready && !observed.reports.is_empty() && observed.reports.values().all(Result::is_err)
     {

@@ -4,13 +4,14 @@
 //! in memory. A spec that exceeds serde_json's recursion limit makes the whole list response unreadable.
 //!
 //! The filter replaces such a spec with a placeholder ([`OversizedSpec`]), so that only that object is reported as
-//! invalid. The filter also empties the unused `managedFields`, because they mirror the spec's structure.
+//! invalid. `managedFields` mirror the spec's structure, so the filter reduces them to the time of a restore request.
 //!
 //! Invariants: the filter streams, and buffers at most [`MAX_SPEC_BYTES`] however large the response is.
 
 use bytes::Bytes;
 use http::Request;
 use http_body_util::BodyExt;
+use jiff::Timestamp;
 use kube::{Client, client::Body};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -25,6 +26,9 @@ pub(crate) const MAX_SPEC_DEPTH: usize = 64;
 /// each takes up to 300 bytes once parsed.
 pub(crate) const MAX_SPEC_FIELDS_AND_ITEMS: usize = 5000;
 
+/// How `managedFields` name the annotation that requests an in-place restore.
+pub(crate) const RESTORE_REQUEST_FIELD: &str = "f:etcd.etcd.io/restore";
+
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
 /// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OversizedSpec`].
 const OVERSIZED_SPEC_PLACEHOLDER_KEY: &str = "etcd.etcd.io/over-limit";
@@ -37,6 +41,12 @@ pub(crate) struct OversizedSpec {
     values: usize,
     /// Whether the spec contains the string `encryption` or an age public key, a sign that backups are to be encrypted.
     pub(crate) mentions_encryption: bool,
+}
+
+/// Whether JSON from another source than a spec, such as an annotation, is as safe to parse as a spec.
+pub(crate) fn is_within_spec_limits(text: &str) -> bool {
+    let values = || text.bytes().filter(|it| matches!(it, b'{' | b'[' | b',')).count();
+    text.len() <= MAX_SPEC_BYTES && values() <= MAX_SPEC_FIELDS_AND_ITEMS
 }
 
 impl OversizedSpec {
@@ -68,7 +78,7 @@ impl OversizedSpec {
 }
 
 /// Wraps `client` so that oversized specs of the operator's custom resources are replaced with a placeholder before
-/// they are parsed. Also empties the `managedFields` of those resources.
+/// they are parsed. Also reduces the `managedFields` of those resources.
 #[must_use]
 pub fn with_oversized_spec_filter(client: &Client) -> Client {
     let inner = client.clone();
@@ -125,8 +135,8 @@ struct JsonStringScanner {
 }
 
 impl JsonStringScanner {
-    /// How many bytes of each JSON string are kept. This is longer than any key that the filter looks for.
-    const MAX_STRING_PREFIX_BYTES: usize = 16;
+    /// How many bytes of each JSON string are kept. This is longer than any key or time that the filter looks for.
+    const MAX_STRING_PREFIX_BYTES: usize = 24;
 
     /// Advances the scanner by one byte of JSON text. Returns whether that byte is part of a string literal, counting
     /// the literal's quotes.
@@ -159,6 +169,36 @@ struct BufferedJsonValue {
     text: Vec<u8>,
     depth: usize,
     measured: OversizedSpec,
+    request: RestoreRequestTime,
+}
+
+/// Finds the last time in the entries of `managedFields` that own the restore annotation.
+#[derive(Default)]
+struct RestoreRequestTime {
+    time_of_entry: Option<Timestamp>,
+    is_owned_by_entry: bool,
+    latest: Option<Timestamp>,
+}
+
+impl RestoreRequestTime {
+    /// The depth of an entry's own fields.
+    const ENTRY_DEPTH: usize = 2;
+
+    fn read_string(&mut self, text: &[u8], depth: usize) {
+        self.is_owned_by_entry |= text == RESTORE_REQUEST_FIELD.as_bytes();
+        let time = (depth == Self::ENTRY_DEPTH).then(|| str::from_utf8(text).ok()?.parse().ok());
+        self.time_of_entry = time.flatten().or(self.time_of_entry);
+    }
+
+    fn end_entry(&mut self) {
+        let time = self.time_of_entry.filter(|_| self.is_owned_by_entry);
+        *self = Self { latest: self.latest.max(time), ..Self::default() };
+    }
+
+    fn to_managed_fields(&self) -> Value {
+        let fields = json!({"f:metadata": {"f:annotations": {RESTORE_REQUEST_FIELD: {}}}});
+        self.latest.iter().map(|time| json!({"time": time, "fieldsV1": fields})).collect()
+    }
 }
 
 impl BufferedJsonValue {
@@ -167,6 +207,9 @@ impl BufferedJsonValue {
             b'{' | b'[' if !is_in_string => self.depth += 1,
             b'}' | b']' if !is_in_string => self.depth = self.depth.saturating_sub(1),
             _ => {}
+        }
+        if !is_in_string && self.depth < RestoreRequestTime::ENTRY_DEPTH {
+            self.request.end_entry();
         }
         // Each value in an object or array follows either the opening bracket or a comma.
         self.measured.values += usize::from(!is_in_string && matches!(byte, b'{' | b'[' | b','));
@@ -179,7 +222,7 @@ impl BufferedJsonValue {
 
     fn into_filtered_json(self) -> Vec<u8> {
         match (self.is_spec, self.measured.is_over_limit()) {
-            (false, _) => b"[]".to_vec(),
+            (false, _) => self.request.to_managed_fields().to_string().into_bytes(),
             (true, true) => {
                 json!({OVERSIZED_SPEC_PLACEHOLDER_KEY: self.measured}).to_string().into_bytes()
             }
@@ -210,6 +253,9 @@ impl OversizedSpecFilter {
             }
             if let Some(held) = &mut self.held {
                 held.push(byte, is_in_string);
+                if !held.is_spec && is_in_string && !self.strings.is_open {
+                    held.request.read_string(&self.strings.start, held.depth);
+                }
                 held.measured.mentions_encryption |=
                     is_in_string && self.strings.is_last_string_an_encryption_hint();
                 continue;

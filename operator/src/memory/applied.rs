@@ -34,6 +34,9 @@ pub(super) struct RecentKubernetesWrites {
     /// For each object to which a mutating webhook adds fields: the hash of its pod spec or port list, including those
     /// fields. While the hash matches, the operator does not try to remove the fields. Keyed by `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
+    /// For each object that admission rewrites: the hash of what the operator applied, and the resulting
+    /// `resourceVersion`. While both hold, the same apply would change nothing. Keyed by `KIND NAME`.
+    rewritten: BTreeMap<String, (u64, String)>,
 }
 
 struct RecentlyAppliedObject {
@@ -102,10 +105,24 @@ impl ReconcileMemory {
     ) -> bool {
         self.with_cluster_memory(cluster, |state| {
             let applied = state.applied.objects.get(object);
-            applied.is_some_and(|it| {
-                it.seen.as_deref() == cached_version && it.content == content_hash(desired)
+            let recent = applied.map(|it| (it.content, it.seen.as_deref()));
+            let rewritten = state.applied.rewritten.get(object).map(|it| (it.0, Some(&*it.1)));
+            (recent.into_iter().chain(rewritten)).any(|(content, version)| {
+                version == cached_version && content == content_hash(desired)
             })
         })
+    }
+
+    /// Records that applying `desired` left `object` unchanged at `version`, although the two differ.
+    pub(crate) fn record_rewritten_object(
+        &self,
+        cluster: &EtcdCluster,
+        object: String,
+        desired: &Value,
+        version: String,
+    ) {
+        let known = (content_hash(desired), version);
+        self.with_cluster_memory(cluster, |state| state.applied.rewritten.insert(object, known));
     }
 
     /// Whether `object` (`KIND NAME`) was recently applied, with any content.

@@ -42,6 +42,10 @@ impl ArchiverContact {
         self.unanswered_since = self.answered.and(self.unanswered_since.or(Some(now)));
     }
 
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.asked.is_some() && self.answered.is_none()
+    }
+
     /// Returns when the pod fell silent, if it has.
     pub(crate) fn silent_since(&self) -> Option<Timestamp> {
         let since = self.unanswered_since?;

@@ -93,6 +93,10 @@ impl ClusterIndexes {
     }
 }
 
+fn approved_predecessor(cluster: &EtcdCluster) -> Option<&String> {
+    cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| !cluster.is_bootstrapped())
+}
+
 impl ObjectCaches {
     /// Returns a future that completes once the required caches have synced. Call this once and give each waiter a
     /// clone of the future, because kube wakes only the last task that waits on a store.
@@ -134,7 +138,7 @@ impl ObjectCaches {
         cluster: &EtcdCluster,
     ) -> ClusterObjects {
         let is_new = !cluster.is_bootstrapped();
-        let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
+        let given = approved_predecessor(cluster);
         let live = self.cached_objects_of_cluster(claims, identity, given);
         let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION).map(|it| it.trim());
         // Unlike the UID of an earlier cluster, this value cannot have been restored along with the EtcdCluster.
@@ -213,6 +217,17 @@ impl ObjectCaches {
     pub(crate) fn archiver_pod(&self, identity: &ClusterIdentity) -> Option<LogArchiverPodView> {
         let pod = get_cached_arc(&self.pods, &archiver_pod_name(identity), &identity.namespace)?;
         views::is_owned_by_cluster(&*pod, identity).then(|| LogArchiverPodView::from_pod(&pod))
+    }
+
+    /// Returns the PVCs that `cluster` owns, or has the user's approval to adopt.
+    pub(crate) fn member_claims(
+        &self,
+        index: &PvcIndex,
+        identity: &ClusterIdentity,
+        cluster: &EtcdCluster,
+    ) -> Vec<PersistentVolumeClaim> {
+        let live = self.cached_objects_of_cluster(index, identity, approved_predecessor(cluster));
+        live.claims.into_values().chain(live.unadopted_claims.into_values()).collect()
     }
 
     /// Returns the StatefulSet with this name, regardless of its owner.

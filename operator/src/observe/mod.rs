@@ -101,6 +101,7 @@ pub(crate) use nodes::{FreePlaceQuery, read_zone_of_node};
 pub use packed::CompressedObject;
 pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
+pub(crate) use queries::advice_for_unbound_pvc;
 pub use restart_marks::RestartMarks;
 pub(crate) use retained_claims::claims_of_last_members;
 pub use seeds::DataDirSeedPodView;

@@ -12,6 +12,18 @@ use crate::{
     etcd::{Member, MemberStatusResponse, exit_cause::ExitCause},
 };
 
+pub(crate) fn advice_for_unbound_pvc(class: Option<&str>) -> String {
+    match class {
+        Some("") => "spec.storage.storageClassName is empty, which asks for a hand-made \
+            PersistentVolume without a class. To use a StorageClass, name it in that field"
+            .to_owned(),
+        Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
+        None => "The PVC has no StorageClass, so it needs a default StorageClass or a matching \
+            PersistentVolume"
+            .to_owned(),
+    }
+}
+
 impl Observed {
     /// Whether the status records `cluster_id` as the ID of this etcd cluster.
     pub(crate) fn is_recorded_cluster_id(&self, cluster_id: u64) -> bool {
@@ -216,12 +228,7 @@ impl Observed {
     /// The scheduler's message is the same for a missing StorageClass and for a slow provisioner, and names neither.
     fn describe_unbound_pvc(&self, ordinal: u32, pod_problem: &str) -> Option<String> {
         let claim = self.claims.get(&ordinal).filter(|it| !it.bound)?;
-        let advice = match claim.class.as_ref().filter(|it| !it.is_empty()) {
-            Some(class) => {
-                format!("Check that StorageClass {class} exists and can provision volumes")
-            }
-            None => "It needs a default StorageClass or a matching PersistentVolume".to_owned(),
-        };
+        let advice = advice_for_unbound_pvc(claim.class.as_deref());
         let is_cause = pod_problem.contains("unbound immediate PersistentVolumeClaims");
         is_cause.then(|| format!("its PVC is not bound yet. {advice}"))
     }

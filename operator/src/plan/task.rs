@@ -73,6 +73,8 @@ pub enum BackupReason {
     Removal,
     /// The backup saves the current data before an in-place restore replaces it. Holds the source of that restore.
     Restore(Box<RestoreSource>),
+    /// An in-place restore has completed, so the latest backup in the store has data that the user discarded.
+    Restored,
 }
 
 impl BackupReason {
@@ -83,6 +85,7 @@ impl BackupReason {
             Self::Upgrade => "BeforeUpgrade",
             Self::Removal => "BeforeRemoval",
             Self::Restore(_) => "BeforeRestore",
+            Self::Restored => "AfterRestore",
         }
     }
 }
@@ -91,9 +94,10 @@ impl Task {
     pub(super) fn affects_members(&self) -> bool {
         match self {
             Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,
-            Self::BackUp { why, .. } => {
-                !matches!(why, BackupReason::Schedule(_) | BackupReason::Log(_))
-            }
+            Self::BackUp { why, .. } => !matches!(
+                why,
+                BackupReason::Schedule(_) | BackupReason::Log(_) | BackupReason::Restored
+            ),
             _ => false,
         }
     }
@@ -156,6 +160,7 @@ impl fmt::Display for BackupReason {
             Self::Upgrade => {
                 f.write_str("a backup is required before etcd's minor version changes")
             }
+            Self::Restored => f.write_str("the store has no backup of the restored data"),
             Self::Removal => {
                 f.write_str("a backup is required before the external members are removed")
             }

@@ -150,6 +150,10 @@ pub(super) fn template_for_members_and_seeds(desired: &Desired) -> Value {
     template["metadata"]["labels"][IN_CLIENT_SERVICE_LABEL] = json!("true");
     add_linux_node_selector(&mut template["spec"]["nodeSelector"]);
     add_default_anti_affinity(&mut template["spec"]["affinity"], desired);
+    // A chart renders an unset list as empty. Like the default anti-affinity, this is not worth a restart.
+    if template["spec"]["topologySpreadConstraints"] == json!([]) {
+        template["spec"]["topologySpreadConstraints"] = default_zone_spread(desired);
+    }
     drift::remove_unset_fields(&mut template["spec"]);
     template
 }

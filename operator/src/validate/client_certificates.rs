@@ -109,7 +109,7 @@ mod tests {
     fn still_requires_certificates(template: &Value) -> bool {
         let cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
-            "metadata": {"name": "demo", "namespace": "n", "uid": "the cluster"}, "spec": {"size": 1},
+            "metadata": {"name": "demo", "namespace": "n", "uid": "the cluster"}, "spec": {"size": 1, "tls": false},
         });
         let cluster: EtcdCluster = serde_json::from_value(cluster).expect("a cluster");
         let set = json!({"spec": {
@@ -125,7 +125,8 @@ mod tests {
             users: None,
             certificates: None,
         };
-        let valid = resolve_valid_spec(&cluster, None, &Default::default()).expect("a valid one");
+        let valid = resolve_valid_spec(&cluster, None, |_| Vec::new(), &Default::default())
+            .expect("a valid one");
         let tls = desired_state(&valid, &inputs).expect("a valid one").tls;
         assert!(tls.as_ref().is_none_or(|it| it.kept.is_some()));
         tls.is_some()

@@ -55,6 +55,7 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
         desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
         desired.options.quota_backend_bytes = desired.options.quota_backend_bytes.min(Some(limit));
     }
+    keep_quota_that_the_database_needs(desired, cluster, live);
     let name = desired.defaults.to_annotation_value().unwrap_or(USE_ETCD_DEFAULTS_ANNOTATION_VALUE);
     desired.claims.annotations.insert(ETCD_DEFAULTS_PROFILE_ANNOTATION.to_owned(), name.to_owned());
     let annotation = PVC_REPLACEMENT_ALLOWED_ANNOTATION.to_owned();
@@ -63,6 +64,23 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
         false => desired.claims.annotations.remove(&annotation),
     };
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
+}
+
+/// Without a quota in the spec, the members keep theirs if the database exceeds the default, which would block writes.
+fn keep_quota_that_the_database_needs(
+    desired: &mut Desired,
+    cluster: &EtcdCluster,
+    live: &LiveObjects,
+) {
+    let default = desired.options.effective_quota_bytes();
+    let database = cluster.status.as_ref().and_then(|it| it.largest_database_bytes());
+    if cluster.spec.options.quota_backend_bytes.is_none()
+        && database.is_some_and(|it| it >= default)
+        && let Some(files) = live.config_map.as_ref().and_then(|it| it.data.as_ref())
+        && let Some(current) = member_config::highest_quota_bytes(files).filter(|it| *it > default)
+    {
+        desired.options.quota_backend_bytes = Some(current);
+    }
 }
 
 /// Whether the PVC `claim` has another StorageClass than the spec, or is larger than the spec asks for. A PVC that is
@@ -78,6 +96,13 @@ fn has_storage_spec_mismatch(
         quantity::is_less(size, largest_spec_size) || !live.unadopted_claims.is_empty();
     let is_larger = minimum_pvc_size(claim).is_some_and(|has| quantity::is_less(size, has));
     has_storage_class_other_than_desired(claim, desired) || was_lowered && is_larger
+}
+
+/// Removing the field undoes a change of the StorageClass that has not finished, for example because of a typo.
+pub(super) fn forget_storage_class_unless_in_use(desired: &mut Desired, live: &LiveObjects) {
+    if live.claims.values().any(|it| has_storage_class_other_than_desired(it, desired)) {
+        desired.storage_class = None;
+    }
 }
 
 fn has_storage_class_other_than_desired(claim: &PersistentVolumeClaim, desired: &Desired) -> bool {

@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec,
     client_certificates::{keep_client_certs_for_operator_login, keep_client_certs_required},
-    defaults::apply_defaults,
+    defaults::{apply_defaults, forget_storage_class_unless_in_use},
     running_versions, switch_to_downgrade_target, validate_for_running_versions,
 };
 use crate::{
@@ -25,6 +25,9 @@ use crate::{
     tls::Certificates,
 };
 
+/// The PVC annotation that says whether the cluster may ever have run etcd 3.5. Earlier releases did not write it.
+const RAN_ETCD_3_5_ANNOTATION: &str = "etcd.etcd.io/ran-etcd-3.5";
+
 /// Computes the desired state of a cluster from its last valid spec and its current state.
 ///
 /// # Errors
@@ -36,9 +39,16 @@ pub(crate) fn desired_state(
     let (cluster, setup) = (&*valid.cluster, inputs.setup);
     let running =
         running_versions(cluster.status.as_ref()).or_else(|| versions_on_adopted_pvcs(inputs.live));
+    let may_have_run_3_5 = may_have_run_etcd_3_5(cluster, running, inputs.live);
+    let running = running.map(|it| RunningVersionRange { may_have_run_3_5, ..it });
     let validated = validate_for_running_versions(cluster, &setup.domain, running)?;
     let mut desired = valid.attach_spec_and_fallback_reason(validated);
+    let history = (may_have_run_3_5 || desired.version.minor == 5).to_string();
+    desired.claims.annotations.insert(RAN_ETCD_3_5_ANNOTATION.to_owned(), history);
     desired.identity.volumes.clone_from(&inputs.live.volumes);
+    if valid.is_kept("storage.storageClassName") {
+        forget_storage_class_unless_in_use(&mut desired, inputs.live);
+    }
     apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
         desired.postponed_version = Some(desired.version);
@@ -76,6 +86,20 @@ pub(crate) fn desired_state(
     Ok(if setup.may_go_back { switch_to_downgrade_target(desired) } else { desired })
 }
 
+fn may_have_run_etcd_3_5(
+    cluster: &EtcdCluster,
+    running: Option<RunningVersionRange>,
+    live: &LiveObjects,
+) -> bool {
+    let claims = live.claims.values().chain(live.unadopted_claims.values());
+    let recorded = claims.filter_map(|it| it.annotations().get(RAN_ETCD_3_5_ANNOTATION));
+    let has_history = running.is_some() || !live.unadopted_claims.is_empty();
+    let joins = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
+    recorded.map(|it| it != "false").max().unwrap_or(has_history)
+        || running.is_some_and(|it| it.earliest.minor == 5)
+        || joins
+}
+
 /// Returns the etcd versions that last ran on the adopted PVCs. The StatefulSet is created before the status has them.
 fn versions_on_adopted_pvcs(live: &LiveObjects) -> Option<RunningVersionRange> {
     let versions = live.claims.values().filter_map(|claim| {
@@ -84,7 +108,8 @@ fn versions_on_adopted_pvcs(live: &LiveObjects) -> Option<RunningVersionRange> {
         let data = annotations.get(PVC_MEMBER_IDENTITY_ANNOTATION)?;
         data.parse::<PvcMemberAnnotation>().ok()?.version.parse::<EtcdVersion>().ok()
     });
-    Some(RunningVersionRange { latest: versions.clone().max()?, earliest: versions.min()? })
+    let (latest, earliest) = (versions.clone().max()?, versions.min()?);
+    Some(RunningVersionRange { latest, earliest, may_have_run_3_5: true })
 }
 
 fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
@@ -151,7 +176,8 @@ mod tests {
             users: None,
             certificates: None,
         };
-        let valid = resolve_valid_spec(&cluster, None, &Default::default()).expect("a valid spec");
+        let valid = resolve_valid_spec(&cluster, None, |_| Vec::new(), &Default::default())
+            .expect("a valid spec");
         let desired = desired_state(&valid, &inputs).expect("a desired state");
         assert_eq!(desired.version.to_string(), "3.6.17");
     }

@@ -12,6 +12,7 @@ mod defaults;
 pub(crate) mod desired_state;
 mod inputs;
 mod last_valid_spec;
+mod omitted_fields;
 mod pruned_fields;
 
 use kube::ResourceExt;
@@ -20,7 +21,8 @@ pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
 pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
 pub(crate) use last_valid_spec::{
-    LastValidSpec, SpecForBackups, patch_for_dropped_settings, resolve_valid_spec, spec_for_backups,
+    LastValidSpec, SpecForBackups, describe_kept_settings, patch_for_dropped_settings,
+    resolve_valid_spec, spec_for_backups,
 };
 pub(crate) use pruned_fields::was_pruned_by_old_crd;
 
@@ -56,7 +58,7 @@ pub enum InvalidSpec {
     /// The image tag and `spec.version` name different versions.
     #[error(
         "spec.image has the tag {tag:?} but spec.version is {version}: leave the tag out, or \
-         make it match spec.version"
+         set spec.version to match it"
     )]
     ImageTag { tag: String, version: EtcdVersion },
     /// The operator does not support this etcd version.
@@ -355,7 +357,7 @@ fn running_versions(status: Option<&EtcdClusterStatus>) -> Option<RunningVersion
     let members = status?.members.iter();
     let earliest = members.filter_map(|member| member.version.as_ref().and_then(read));
     let earliest = earliest.min().unwrap_or(latest);
-    Some(RunningVersionRange { latest, earliest })
+    Some(RunningVersionRange { latest, earliest, may_have_run_3_5: false })
 }
 
 #[cfg(test)]

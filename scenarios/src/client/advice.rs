@@ -90,6 +90,7 @@ impl User {
         let mut spec = earlier["spec"].clone();
         json_patch::merge(&mut spec, &json!({"bootstrap": null}));
         json_patch::merge(&mut spec, &json!({"bootstrap": bootstrap}));
+        super::effective_spec::opt_out_of_default_tls(&mut spec);
         let manifest = json!({
             "apiVersion": earlier["apiVersion"], "kind": earlier["kind"],
             "metadata": {"name": earlier.name()}, "spec": spec,

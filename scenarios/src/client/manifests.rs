@@ -6,6 +6,7 @@ use chaos::{
     Observation,
     world::{S3_HOST, S3_PORT, WorldOperationError, WorldResult},
 };
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::{
     Api,
     api::{DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams},
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::{
     Cluster, KubeErrorContext, User, UserResult,
+    effective_spec::{opt_out_of_default_tls, with_effective_spec},
     manual_edits::{ETCD_BACKUPS, PODS, merge_patch},
 };
 use crate::inputs::{YamlFlowMapping, placeholder::PlaceholderValues};
@@ -59,7 +61,11 @@ impl User {
 
     pub(crate) async fn patch_spec(&self, cluster: &str, patch: &YamlFlowMapping) -> WorldResult {
         let patch = self.expand_yaml_placeholders(cluster, patch).await?;
-        self.patch_cluster(cluster, json!({"spec": patch.value()})).await
+        let mut patch = patch.value().clone();
+        if patch.get("tls").is_some() {
+            opt_out_of_default_tls(&mut patch);
+        }
+        self.patch_cluster(cluster, json!({"spec": patch})).await
     }
 
     /// Applies an arbitrary manifest. On a real cluster, it must belong to the run's own namespace, so that it neither
@@ -139,6 +145,9 @@ impl User {
     }
 
     pub(crate) async fn read_cluster_json(&self, name: &str) -> UserResult<Option<Arc<Value>>> {
+        if self.world.kubernetes().is_some() && self.world.adapter().is_none() {
+            return Ok(self.read_simulated_cluster(name));
+        }
         if let Some(stored) = self.read_simulated_objects(name) {
             return Ok(stored.cluster);
         }
@@ -148,7 +157,12 @@ impl User {
             text = text.replace(&in_cluster, &in_scenario);
         }
         let cluster: Option<Value> = serde_json::from_str(&text).context("read the EtcdCluster")?;
-        Ok(cluster.map(Arc::new))
+        if self.world.adapter().is_some() {
+            return Ok(cluster.map(Arc::new));
+        }
+        let sets = Api::<StatefulSet>::namespaced(self.world.kube(), &self.namespace);
+        let set = json!(sets.get_opt(name).await.context("read the StatefulSet")?);
+        Ok(cluster.map(|it| Arc::new(with_effective_spec(&it, &set))))
     }
 
     /// Returns the Pod objects of the members in `observed`.

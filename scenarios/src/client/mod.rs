@@ -13,6 +13,7 @@ mod backup_status;
 mod backups;
 mod cluster;
 mod compaction;
+pub(crate) mod effective_spec;
 mod endpoint;
 mod etcd_requests;
 mod etcd_user;
@@ -88,6 +89,7 @@ pub struct User {
     members: MemberClients,
     cache: Mutex<ParsedClusterCache>,
     external_cache: Mutex<ParsedClusterCache>,
+    effective_cluster: Mutex<effective_spec::EffectiveClusterCache>,
     external_security: Mutex<external_security::ExternalEtcdSecuritySettings>,
     endpoint: Arc<EtcdEndpointConnector>,
     pub(crate) member_connections: Arc<MemberConnections>,
@@ -136,6 +138,7 @@ impl User {
             members: MemberClients::default(),
             cache: Mutex::default(),
             external_cache: Mutex::default(),
+            effective_cluster: Mutex::default(),
             external_security: Mutex::default(),
             faults: FaultInjector::new(Arc::clone(&world), namespace),
             last_observed: Mutex::default(),

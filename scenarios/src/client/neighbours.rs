@@ -100,6 +100,7 @@ impl User {
         }
         let mut spec = cluster.settings_for_second_cluster(1).to_etcd_cluster_spec();
         json_patch::merge(&mut spec, &patch);
+        super::effective_spec::opt_out_of_default_tls(&mut spec);
         let manifest = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",

@@ -53,11 +53,11 @@ impl User {
     /// simulated Kubernetes, and the cluster exists.
     pub(crate) fn read_objects_for_fact_checks(&self, cluster: &str) -> Option<KubernetesObjects> {
         let kubernetes = self.world.kubernetes().filter(|_| self.world.adapter().is_none())?;
+        let effective = self.read_simulated_cluster(cluster)?;
         kubernetes.with_api_server_state(|api| {
-            let (api_version, kind) = cluster_kind(None);
             let list = |resource| api.list(resource, Some(NAMESPACE));
             Some(KubernetesObjects {
-                cluster: api.get(&*api.resource_of_kind(api_version, kind)?, NAMESPACE, cluster)?,
+                cluster: effective,
                 stateful_set: api.get(&STATEFUL_SETS, NAMESPACE, cluster).unwrap_or_default(),
                 pods: list(&PODS),
                 services: list(&SERVICES),
@@ -67,6 +67,16 @@ impl User {
                 nodes: api.list(&NODES, None),
             })
         })
+    }
+
+    /// Reads this project's EtcdCluster from the simulated API server, with the spec that is in effect.
+    pub(super) fn read_simulated_cluster(&self, name: &str) -> Option<Arc<Value>> {
+        let (cluster, set) = self.world.kubernetes()?.with_api_server_state(|api| {
+            let (api_version, kind) = cluster_kind(None);
+            let cluster = api.get(&*api.resource_of_kind(api_version, kind)?, NAMESPACE, name)?;
+            Some((cluster, api.get(&STATEFUL_SETS, NAMESPACE, name)))
+        })?;
+        Some(self.effective_cluster.lock().translate(cluster, set))
     }
 
     /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.

@@ -112,6 +112,8 @@ impl User {
         }
         if let Some(adapter) = self.world.adapter() {
             resource = adapter_mapping::translate_manifest(adapter, &resource, self.etcd_image());
+        } else {
+            super::effective_spec::opt_out_of_default_tls(&mut resource["spec"]);
         }
         serde_json::from_value(resource).context("build the EtcdCluster manifest")
     }

@@ -5,7 +5,7 @@
 fields:
   size: {valid: [3, 3, 3, 3, 3, 3, 3, 1, 1, 1, 1, 5, 5, 2, 0], invalid: [12], odds: 1, required: true}
   version:
-    valid: ["3.5.21", "3.5.26", "3.5.26", "3.6.16", "3.6.17", "3.7.1"]
+    valid: ["3.5.21", "3.5.26", "3.5.26", "3.6.16", "3.6.18", "3.7.5"]
     invalid: ["3.4.30", "latest"]
     odds: 0.65
     required: true

@@ -53,12 +53,13 @@ pub(super) fn validated_spec(cluster: &Value, notes: &mut Notes) -> Result<Value
     }
     let metadata = json!({"name": cluster.name(), "namespace": "default", "uid": "00000000"});
     let object = json!({"apiVersion": API_VERSION, "kind": "EtcdCluster", "metadata": metadata, "spec": spec});
-    let parsed: EtcdCluster =
+    let mut parsed: EtcdCluster =
         serde_json::from_value(object).map_err(|it| invalid(it.to_string()))?;
     operator::validate::validate(&parsed, "cluster.local").map_err(|it| invalid(it.to_string()))?;
     if parsed.spec.size == 0 {
         return Err(invalid("spec.size is 0, so there is no member to test".to_owned()));
     }
+    parsed.spec.tls.get_or_insert_default();
     let (mut spec, defaults) = (json!(parsed.spec), normalized(json!({})));
     if let Some(fields) = spec.as_object_mut() {
         fields.retain(|key, value| {

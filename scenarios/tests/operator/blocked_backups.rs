@@ -266,7 +266,7 @@ fn an_archiver_that_the_operator_cannot_reach_is_replaced_only_once() {
         }
         assert_eq!(hosts.len(), 2);
         assert_eq!(continuous_status(&stage).await["following"], true);
-        assert_eq!(stage.condition("BackedUp").await.1, "Continuous");
+        assert_eq!(stage.condition("BackedUp").await.0, "Unknown");
     });
     run.expect("a simulation");
 }

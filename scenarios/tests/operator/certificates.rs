@@ -211,7 +211,7 @@ fn user_certificate_stays_while_an_etcd_user_keeps_tls_enabled() {
         stage.until_ready(1).await;
         stage.create_billing_user().await;
 
-        stage.edit(json!({"tls": null})).await;
+        stage.edit(json!({"tls": false})).await;
         stage.wait_for_certificates_condition("False", "first delete the EtcdUser").await;
         sleep(std::time::Duration::from_secs(900)).await;
         assert!(stage.is_user_certificate_active().await);
@@ -269,7 +269,7 @@ fn dns_names_stay_while_an_etcd_user_keeps_tls_enabled() {
         };
         let before = pem("tls.crt").await;
 
-        stage.edit(json!({"tls": null})).await;
+        stage.edit(json!({"tls": false})).await;
         stage.wait_for_certificates_condition("False", "first delete the EtcdUser").await;
         secrets.delete("demo-ca", &DeleteParams::default()).await.expect("deleted");
         let started = Instant::now();

@@ -183,9 +183,10 @@ fn members_keep_running_if_the_backup_cannot_be_decrypted() {
             store_private_keys(&stage, &[&key]).await;
             wait_for_new_cluster_id(&stage, &id).await;
             assert_eq!(stage.get(0, "kept").await.as_deref(), Some("yes"));
-            let made = stage.all::<EtcdBackup>().await;
-            assert!(made.len() > 1, "a pre-restore backup was taken");
-            assert_eq!(files_with_suffix(&stage, ".age").await.len(), made.len());
+            // The backup `b`, one from before the restore, and one from after it.
+            let encrypted = async || files_with_suffix(&stage, ".age").await.len() == 3;
+            stage.until("three encrypted backups", encrypted).await;
+            assert_eq!(stage.all::<EtcdBackup>().await.len(), 3);
         })
         .unwrap();
     }
@@ -204,7 +205,7 @@ fn log_archiving_continues_across_key_changes() {
         let text = zstd::decode_all(&age::decrypt(&new.0, &last).unwrap()[..]).unwrap();
         assert!(String::from_utf8(text).unwrap().contains(r#""value":"bmV3""#));
         let moment =
-            edit_spec_and_write(&stage, json!({"backup": {"encryption": null}}), "open").await;
+            edit_spec_and_write(&stage, json!({"backup": {"encryption": false}}), "open").await;
         assert_eq!(
             stage.all::<EtcdBackup>().await.len(),
             1,

@@ -145,7 +145,7 @@ fn certificates_are_renewed_while_disabling_tls_waits() {
         stage.until("demo", |status| status["tls"]["peers"] == "Secure").await;
         stage.until_ready(1).await;
         // Like an external member, a restart that is never approved keeps peer TLS on.
-        stage.edit(json!({"tls": null, "maintenance": {"windows": []}})).await;
+        stage.edit(json!({"tls": false, "maintenance": {"windows": []}})).await;
         sleep(Duration::from_secs(30)).await;
         let before = stage.get_secret("demo-tls").await;
 

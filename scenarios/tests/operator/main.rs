@@ -33,6 +33,7 @@ mod restores;
 mod routine_operations;
 #[path = "../runs.rs"]
 mod runs;
+mod safe_defaults;
 mod scale_up;
 mod slow_api_server;
 mod snapshots;

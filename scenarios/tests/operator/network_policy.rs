@@ -53,6 +53,8 @@ fn network_policy_restricts_the_peer_port_to_members() {
         stage.scale(4).await;
         stage.until_members(4).await;
         set_network_policy(&stage, json!(null)).await;
+        assert_eq!(open_ports(&stage).await, [0; 0], "an omitted field opens nothing");
+        set_network_policy(&stage, json!(false)).await;
         assert_eq!(open_ports(&stage).await, [2379, 2380, 2381]);
     })
     .unwrap();

@@ -92,7 +92,7 @@ async fn used(stage: &Stage) -> BTreeSet<RbacRequestAttributes> {
     let installed = stage.sim.world.install_cert_manager();
     installed.expect("its kinds are accepted");
     let issuer = json!({"issuerRef": {"name": "company"}});
-    let (named, open) = (json!({"dnsNames": ["etcd.example.org"]}), json!(null));
+    let (named, open) = (json!({"dnsNames": ["etcd.example.org"]}), json!(false));
     for (tls, policy) in [(issuer, json!({})), (named, open)] {
         stage.edit(json!({"tls": tls, "networkPolicy": policy})).await;
         sleep(Duration::from_secs(15)).await;

@@ -107,7 +107,7 @@ fn unambiguous_misspellings_are_accepted() {
         let spec = json!({
             "size": 1, "version": format!("v{IMAGE_VERSION}\n"), "storage": {"Size": "2 GiB"},
             "options": {"quotaBackendBytes": "512Mi", "heartbeatIntervalMs": "200ms"},
-            "resources": {"limits": {"cpu": 0.5}},
+            "resources": {"limits": {"cpu": 0.5}}, "tls": false,
         });
         force_apply(&stage, &spec).await;
         stage.until_settled(1).await;

@@ -28,7 +28,7 @@ const FAILED_RESTART_DELAY: Duration = Duration::from_secs(310);
 fn a_join_across_namespaces_waits_for_the_consent_of_the_target() {
     simulate_fleet(async |fleet| {
         let operator = fleet.start_operator(operator_options());
-        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        fleet.start_clusters(&[SHOP], json!({"size": 1, "tls": false})).await;
         fleet.annotate(SHOP, ALLOW_JOIN_ANNOTATION, Some("team-b/other,team-c/billing"));
         fleet.create_cluster(NEIGHBOUR, joining_spec(SHOP_HOST));
 
@@ -62,7 +62,7 @@ fn consent_does_not_allow_a_host_that_only_resembles_a_service() {
 fn a_join_within_a_namespace_needs_no_consent() {
     simulate_fleet(async |fleet| {
         let _operator = fleet.start_operator(operator_options());
-        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        fleet.start_clusters(&[SHOP], json!({"size": 1, "tls": false})).await;
         fleet.create_cluster(("team-a", "next"), joining_spec(SHOP_HOST));
         fleet.until_reason(("team-a", "next"), "OthersStay").await;
     });
@@ -72,7 +72,7 @@ fn a_join_within_a_namespace_needs_no_consent() {
 fn a_join_in_progress_continues_after_the_consent_is_removed() {
     simulate_fleet(async |fleet| {
         let operator = fleet.start_operator(operator_options());
-        fleet.start_clusters(&[SHOP], json!({"size": 3})).await;
+        fleet.start_clusters(&[SHOP], json!({"size": 3, "tls": false})).await;
         fleet.annotate(SHOP, ALLOW_JOIN_ANNOTATION, Some("team-b/billing"));
         fleet.create_cluster(NEIGHBOUR, joining_spec(SHOP_HOST));
         fleet.until_reason(NEIGHBOUR, "OthersStay").await;
@@ -89,7 +89,7 @@ fn a_join_in_progress_continues_after_the_consent_is_removed() {
 fn the_peer_port_is_open_only_while_there_are_external_members() {
     simulate_fleet(async |fleet| {
         let _operator = fleet.start_operator(operator_options());
-        fleet.start_clusters(&[SHOP], json!({"size": 1, "networkPolicy": {}})).await;
+        fleet.start_clusters(&[SHOP], json!({"size": 1, "tls": false, "networkPolicy": {}})).await;
         let is_open = || {
             let policy = fleet.get(NETWORK_POLICY, SHOP);
             let rules = policy["spec"]["ingress"].as_array().expect("a NetworkPolicy");
@@ -422,7 +422,7 @@ fn only_the_user_beyond_the_limit_is_rejected() {
             |name| fleet.get(USER, (SHOP.0, name))["status"]["conditions"][0]["reason"].clone();
         let is_answered = || !reason("user-0999").is_null() && !reason("user-1000").is_null();
         fleet.until("the last users have a status", is_answered).await;
-        assert_eq!(reason("user-0999"), "ClientCertificatesRequired");
+        assert_eq!(reason("user-0999"), "UpToDate");
         assert_eq!(reason("user-1000"), "TooManyUsers");
     });
 }

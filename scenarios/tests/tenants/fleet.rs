@@ -259,7 +259,8 @@ impl Fleet {
 
 /// Returns the spec of a one-member cluster that joins the etcd cluster at `host`.
 pub(crate) fn joining_spec(host: &str) -> Value {
-    json!({"size": 1, "bootstrap": {"join": {"endpoints": [format!("http://{host}:2379")]}}})
+    let join = json!({"endpoints": [format!("http://{host}:2379")]});
+    json!({"size": 1, "tls": false, "bootstrap": {"join": join}})
 }
 
 /// Returns the value of an operator metric that has no labels.

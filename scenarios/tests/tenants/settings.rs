@@ -103,7 +103,7 @@ fn restricted_mode_does_not_dial_a_join_target_outside_the_namespace() {
         assert!(message.contains("--allowed-join-targets"), "{message}");
         assert!(operator.call_counter().counts().etcd.is_empty());
 
-        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        fleet.start_clusters(&[SHOP], json!({"size": 1, "tls": false})).await;
         fleet.create_cluster(("team-a", "next"), joining_spec("shop-client.team-a.svc"));
         fleet.until_reason(("team-a", "next"), "OthersStay").await;
     });

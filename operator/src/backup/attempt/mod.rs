@@ -15,6 +15,7 @@ use kube::ResourceExt;
 
 use super::{SCHEDULED_BACKUP_ANNOTATION, is_copy_from_earlier_cluster};
 use crate::{
+    agent::protocol::VoterComparison,
     agent::protocol::{AgentOutcome, split_failure_text_and_reason},
     api::{
         BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store,
@@ -23,6 +24,10 @@ use crate::{
     k8s::time::truncate_to_seconds,
     observe::{AgentPod, AgentState, PRE_UPGRADE_BACKUP_ANNOTATION, is_missing_etcdutl_error},
 };
+
+const DISPUTED_MESSAGE: &str = "this backup may be corrupt: another voter has other data, and no third \
+    voter could say which is right. No older backup was pruned. Compare the members with `etcdctl \
+    endpoint hashkv --cluster`";
 
 /// Failed attempts are retried until the EtcdBackup is this old.
 const BACKUP_RETRY_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
@@ -227,10 +232,13 @@ fn handle_pod_success(
          create an EtcdBackup with another name",
         backup.time
     );
+    let is_disputed = backup.comparison == Some(VoterComparison::Disputed);
     let completed = if existed { backup.time } else { now };
     let status = EtcdBackupStatus {
         phase: BackupPhase::Completed,
-        message: Some(message).filter(|_| existed),
+        message: Some(message)
+            .filter(|_| existed)
+            .or(is_disputed.then(|| DISPUTED_MESSAGE.to_owned())),
         reason: None,
         location: Some(store.url(&backup.path)),
         cluster: Some(backup.cluster),

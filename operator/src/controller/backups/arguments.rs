@@ -9,11 +9,13 @@ use serde_json::json;
 use super::outdated_pod::quorum_recovery_count;
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
+    api::MemberRole,
     api::{
         Compression, EtcdBackup, EtcdCluster, REASON_RESTORE_REJECTED, RestorePhase,
         restore_target::RESTORE_TARGET_PREFIX,
     },
     backup::{BackupAttempt, SCHEDULED_BACKUP_ANNOTATION},
+    cluster::identity::ClusterIdentity,
     cluster::identity::RESTORE_ANNOTATION,
     k8s::lookup::find_by_name,
     observe::ParsedBeforeRestoreAnnotation,
@@ -102,6 +104,21 @@ pub(super) async fn args_for_restore_preflight_check(
     let cluster = status.and_then(|it| it.cluster);
     let args = cluster.map(|cluster| ["--opens", goal, "--opens-of", &cluster].map(str::to_owned));
     Ok(args.into_iter().flatten().collect())
+}
+
+/// Names the healthy voters other than `source`. The leader comes last, because hashing its database adds load.
+pub(super) fn args_for_comparison(
+    cluster: &EtcdCluster,
+    identity: &ClusterIdentity,
+    source: &str,
+) -> Vec<String> {
+    let members = cluster.status.iter().flat_map(|it| &it.members);
+    let mut others: Vec<_> = members
+        .filter(|it| it.healthy && !it.learner && it.endpoints.is_empty() && it.name != source)
+        .collect();
+    others.sort_by_key(|it| it.role == MemberRole::Leader);
+    let ordinals = others.into_iter().filter_map(|it| identity.ordinal_of_name(&it.name));
+    ordinals.flat_map(|it| ["--compare-with".to_owned(), identity.member_dns_name(it)]).collect()
 }
 
 #[cfg(test)]

@@ -45,8 +45,8 @@ use crate::{
     execute::{delete_by_uid, write_status},
     k8s::{indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource},
     observe::{
-        AgentState, CachesClosed, CachesSynced, ObjectCaches, PRE_RESTORE_BACKUP_ANNOTATION,
-        PRE_UPGRADE_BACKUP_ANNOTATION, agent_pod_view,
+        AgentState, CachesClosed, CachesSynced, ClusterIndexes, ObjectCaches,
+        PRE_RESTORE_BACKUP_ANNOTATION, PRE_UPGRADE_BACKUP_ANNOTATION, agent_pod_view,
     },
     resources::{
         FIELD_MANAGER,
@@ -64,6 +64,7 @@ pub(super) struct BackupContext {
     pub(super) policy: TenantPolicy,
     pub(super) clusters: Store<EtcdCluster>,
     pub(super) stores: ObjectCaches,
+    pub(super) indexes: ClusterIndexes,
     pub(super) filled: CachesSynced,
     pub(super) shard: Arc<Shard>,
     pub(super) pods: IndexedStore<Pod>,
@@ -151,8 +152,10 @@ async fn reconcile(
     };
     let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
     let set = context.stores.stateful_set(name, &namespace);
-    let effective =
-        written.as_deref().map(|it| spec_for_backups(it, set.as_deref(), &context.policy));
+    let effective = written.as_deref().map(|cluster| {
+        let claims = |it: &_| context.stores.member_claims(&context.indexes.claims, it, cluster);
+        spec_for_backups(cluster, set.as_deref(), claims, &context.policy)
+    });
     let cluster = effective.as_ref().map(|it| &*it.cluster);
     let pod = context.last_attempt_pod(&backup, cluster).await;
     if !is_finished {

@@ -154,6 +154,7 @@ impl BackupContext {
         let preflight = arguments::args_for_restore_preflight_check(backup, &backups).await;
         let preflight = preflight
             .map_err(wrap_kube_error("read the EtcdBackup that a pending restore will use"))?;
+        let others = arguments::args_for_comparison(cluster, &identity, &attempt.member);
         let size = cluster.status.as_ref().and_then(EtcdClusterStatus::largest_database_bytes);
         let source = BackupPodInputs {
             image: self.image.as_deref().unwrap_or_default(),
@@ -167,8 +168,13 @@ impl BackupContext {
                 size,
             ),
             tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
-            more: [arguments::optional_backup_args(backup, effective, attempt), spare, preflight]
-                .concat(),
+            more: [
+                arguments::optional_backup_args(backup, effective, attempt),
+                others,
+                spare,
+                preflight,
+            ]
+            .concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
         if let Some(common) = &cluster.spec.common_metadata {

@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs \
-    spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
+    TLS. Set spec.tls.mode to Required, or to Preferred if some clients \
     connect without TLS";
 
 const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits, because external members (not run \

@@ -42,7 +42,7 @@ use pending_takeovers::ClustersAwaitingTakeover;
 pub(super) use takeover::take_over_clusters;
 
 /// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
-const UNCLAIMED_SHARD_LEASE_VALUE: &str = "none";
+const UNCLAIMED_SHARD_LEASE_VALUE: &str = crate::api::EtcdClusterStatus::NO_SHARD;
 /// The field manager of `status.shardLease`. The other status fields use another manager, so that applying them neither
 /// sets nor removes `shardLease`.
 const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";

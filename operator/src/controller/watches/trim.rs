@@ -8,10 +8,10 @@ use crate::api::{EtcdBackup, EtcdBackupStatus, EtcdUser};
 /// The annotation in which `kubectl apply` keeps a copy of the whole manifest.
 const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Saves memory by removing `managedFields` and kubectl's `last-applied-configuration` annotation from an object.
+/// Saves memory by removing kubectl's `last-applied-configuration` annotation. `k8s/spec_filter.rs` has already reduced
+/// `managedFields`.
 pub(super) fn trim_custom_resource(object: &mut impl Resource) {
     let metadata = object.meta_mut();
-    metadata.managed_fields = None;
     metadata.annotations.iter_mut().for_each(|it| drop(it.remove(LAST_APPLIED_ANNOTATION)));
 }
 

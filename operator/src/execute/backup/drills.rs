@@ -15,7 +15,7 @@ use crate::{
     agent::protocol::MISSING_DECRYPTION_KEY_MESSAGE,
     api::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
-        TlsMode, version::EtcdVersion,
+        TlsOptions, version::EtcdVersion,
     },
     backup::{SCHEDULED_BACKUP_ANNOTATION, status_for_finished_drill},
     cluster::{desired::Desired, identity::DRILL_ANNOTATION},
@@ -149,18 +149,8 @@ fn build_drill_cluster(
     if !desired.common_metadata.labels.is_empty() {
         spec.pod_template.spec.insert("readinessGates".to_owned(), never_passing_readiness_gates());
     }
-    let status = backup.status.as_ref();
-    if status.is_some_and(|it| it.authentication == Some(true)) {
-        // The backup has authentication enabled, even if the source cluster has since disabled it.
-        let tls = spec.tls.get_or_insert_default();
-        (tls.mode, tls.client_certificates) = (TlsMode::Required, true);
-    }
-    // A user-supplied certificate is valid only for the source cluster's DNS names.
-    if let Some(tls) = &mut spec.tls {
-        (tls.secret_ref, tls.issuer_ref) = (None, None);
-        tls.dns_names.clear();
-        tls.client_secret_metadata = None;
-    }
+    // Only the operator connects. The source may rely on a NetworkPolicy that does not select the drill.
+    spec.tls = Some(TlsOptions::default());
     let backup = backup.name_any();
     let restore = Restore { identity_secret_ref, ..Restore::from_backup(&backup) };
     spec.bootstrap = Some(Bootstrap { restore, join: None });

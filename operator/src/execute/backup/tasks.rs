@@ -23,6 +23,8 @@ use crate::{
     },
 };
 
+const AFTER_RESTORE_ANNOTATION: &str = "etcd.etcd.io/after-restore";
+
 /// The label that says why the operator created an EtcdBackup. `kubectl get` shows it in the column `TRIGGER`.
 const BACKUP_TRIGGER_LABEL: &str = "etcd.etcd.io/trigger";
 
@@ -165,6 +167,7 @@ impl Executor<'_> {
             BackupReason::Removal => {
                 (PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, "true".to_owned(), None)
             }
+            BackupReason::Restored => (AFTER_RESTORE_ANNOTATION, "true".to_owned(), None),
             BackupReason::Restore(source) => {
                 let value = annotation_value_for_pre_restore_backup(source);
                 (PRE_RESTORE_BACKUP_ANNOTATION, value, Some(source.store.clone()))

@@ -43,6 +43,8 @@ pub struct LogArchiverPodView {
     pub ready_since: Option<Timestamp>,
     /// Whether the pod has stopped answering the operator, although its container is reported as ready.
     pub is_unreachable: bool,
+    /// Whether the operator has asked the pod for its report, and has never got one.
+    pub is_unseen: bool,
     /// The earliest restorable time that the archiver has found in the store, if it has reported one.
     pub window_start: Option<Timestamp>,
     /// The end of the last interruption, if the archiver has reported one.

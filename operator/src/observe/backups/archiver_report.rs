@@ -24,6 +24,7 @@ impl LogArchiverPodView {
     ) {
         let now = truncate_to_seconds(backend.clock.now());
         let is_due = self.silent_since.is_none() && contact.is_request_due(now);
+        self.is_unseen = self.silent_since.is_none() && contact.is_blocked();
         let Some(ip) = self.ip.as_deref().filter(|_| is_due) else { return };
         let page = backend.etcd.page(ip, ARCHIVER_HTTP_PORT, ARCHIVER_REPORT_PATH);
         match timeout(STATUS_TIMEOUT, page).await.unwrap_or(Err(HttpGetError::Silent)) {
@@ -38,6 +39,7 @@ impl LogArchiverPodView {
                 None => contact.record_refusal(now),
             },
         }
+        self.is_unseen = contact.is_blocked();
         if let Some(since) = contact.silent_since() {
             (self.silent_since, self.is_unreachable) = (Some(since), true);
             let why = "the continuous backup pod has stopped answering. Its node may have failed";

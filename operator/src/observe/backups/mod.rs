@@ -80,7 +80,9 @@ impl ObservedBackupState {
     ) -> Option<Self> {
         let mut members = status.members.iter();
         let has_external = members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none());
-        let is_stopped = desired.size == 0 && !has_external;
+        let set = stores.stateful_set(&desired.identity.name, &desired.identity.namespace);
+        let replicas = set.and_then(|it| it.spec.as_ref()?.replicas).unwrap_or_default();
+        let is_stopped = desired.size == 0 && !has_external && !(desired.paused && replicas > 0);
         let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
         let is_enabled = continuous.is_some() && !is_stopped;
         let (identity, tracker) = (&desired.identity, &stores.latest_backups);

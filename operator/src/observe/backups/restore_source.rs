@@ -2,6 +2,7 @@
 //! annotation). This module writes nothing.
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
@@ -29,6 +30,7 @@ use crate::{
     },
     error::error_chain_to_string,
     k8s::lookup::find_by_name,
+    k8s::spec_filter::RESTORE_REQUEST_FIELD,
     observe::{ObjectCaches, Observed},
 };
 
@@ -123,8 +125,11 @@ impl RestoreRequestResolver<'_> {
         let parsed = value.and_then(|it| parse_restore_annotation(it, id));
         let Some((value, parsed)) = value.zip(parsed) else { return (None, None) };
         let outage = parsed.as_ref().ok().and_then(|it| it.outage);
+        let managers =
+            self.cluster.managed_fields().iter().filter(|it| manages_restore_annotation(it));
+        let made_by = managers.filter_map(|it| Some(it.time.as_ref()?.0)).max();
         let mut request =
-            InPlaceRestoreRequest { value: value.clone(), outage, ..Default::default() };
+            InPlaceRestoreRequest { value: value.clone(), outage, made_by, ..Default::default() };
         let recorded =
             observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(value));
         if recorded.is_some_and(|it| it.phase == RestorePhase::Rejected) {
@@ -444,6 +449,12 @@ impl RestoreRequestResolver<'_> {
     fn etcd_backup_api(&self) -> Api<EtcdBackup> {
         Api::namespaced(self.kube.clone(), &self.desired.identity.namespace)
     }
+}
+
+fn manages_restore_annotation(manager: &ManagedFieldsEntry) -> bool {
+    let fields = manager.fields_v1.as_ref();
+    let annotations = fields.and_then(|it| it.0.pointer("/f:metadata/f:annotations"));
+    annotations.is_some_and(|it| it.get(RESTORE_REQUEST_FIELD).is_some())
 }
 
 #[cfg(test)]

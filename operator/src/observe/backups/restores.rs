@@ -129,6 +129,8 @@ pub struct InPlaceRestoreRequest {
     /// The start time of an outage, if the `restore` annotation includes one. The request is then valid only during
     /// that outage, so that it cannot replace the data after the cluster has recovered.
     pub outage: Option<Timestamp>,
+    /// The latest time at which the annotation can have been set, according to `managedFields`.
+    pub made_by: Option<Timestamp>,
     /// Whether looking up the backup to restore failed with a transient error, because the API server did not answer.
     pub is_source_unknown: bool,
     /// Why the backup of the current data, which must precede the restore, is not complete yet.

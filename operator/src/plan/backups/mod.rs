@@ -1,4 +1,4 @@
-//! Plans automatic backups (scheduled, pre-upgrade and pre-restore) and drills (restore tests).
+//! Plans automatic backups (scheduled, before an upgrade, and around a restore) and drills (restore tests).
 //!
 //! Invariants: a scheduled backup has its time in its name, so it is created only once. A drill's result is in the
 //! status before its cluster is deleted.
@@ -13,6 +13,7 @@ use super::{
     restore::lost_data,
 };
 use crate::{
+    api::RestorePhase,
     backup::{DrillStep, find_due_scheduled_backup, plan_drill},
     observe::{
         Membership, Observed, ObservedBackupState, PreRestoreBackupProgress, RestoreView,
@@ -48,6 +49,9 @@ pub(super) fn plan_backup_tasks(
         task_to_stop_restore(observed, plan),
         task_to_discard_restored_data(desired, observed),
         pre_restore_backup_task(desired, observed, plan),
+        backups
+            .filter(|_| !is_pinned)
+            .and_then(|it| post_restore_backup_task(desired, observed, it)),
         removal_backup::pre_removal_backup_task(desired, observed),
         // A pre-upgrade backup taken now would be stale by the time the upgrade may start.
         backups
@@ -122,6 +126,24 @@ fn pre_restore_backup_task(desired: &Desired, observed: &Observed, plan: &Plan) 
         }
         _ => None,
     }
+}
+
+/// Backs up the result of an in-place restore. Until then, the latest state in the store is the one that the user has
+/// discarded. With continuous backup, the archiver asks for this backup itself.
+fn post_restore_backup_task(
+    desired: &Desired,
+    observed: &Observed,
+    backups: &ObservedBackupState,
+) -> Option<Task> {
+    let (restore, latest) = (observed.status.restore.as_ref()?, backups.latest.as_ref()?);
+    let id = observed.status.cluster_id.as_ref()?;
+    let name = format!("{}-restored-{id:.8}", desired.identity.name);
+    let is_due = restore.phase == RestorePhase::Completed
+        && restore.request.is_some()
+        && backups.options.continuous.is_none()
+        && backups.usable_backup().is_none();
+    let exists = latest.begun.is_some() || latest.name.as_ref() == Some(&name);
+    (is_due && !exists).then_some(Task::BackUp { name, why: BackupReason::Restored })
 }
 
 fn pre_upgrade_backup_task(backups: &ObservedBackupState) -> Option<Task> {

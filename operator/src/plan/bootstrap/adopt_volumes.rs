@@ -152,8 +152,8 @@ fn why_pvc_cannot_be_adopted(
             ))
         }
         Some(data) if data.over_tls && desired.tls.is_none() => {
-            let why = "That cluster's members used peer TLS, but this EtcdCluster has no \
-                spec.tls. Set spec.tls as in the deleted cluster's manifest";
+            let why = "That cluster's members used peer TLS, but this EtcdCluster disables \
+                TLS. Set spec.tls as in the deleted cluster's manifest";
             let patch = StepAction::patch_spec(&json!({"tls": {"mode": "Required"}}));
             (why.to_owned(), vec![NextStep::harmless("enable TLS", patch)])
         }
@@ -187,7 +187,8 @@ fn why_version_is_incompatible(desired: &Desired, observed: &Observed) -> Option
     let data = observed.unadopted_claims.values().filter_map(|it| it.data_of.as_ref());
     let versions: Vec<EtcdVersion> = data.filter_map(|it| it.version.parse().ok()).collect();
     let latest = versions.iter().copied().max()?;
-    let running = RunningVersionRange { latest, earliest: versions.into_iter().min()? };
+    let earliest = versions.into_iter().min()?;
+    let running = RunningVersionRange { latest, earliest, may_have_run_3_5: false };
     let target = desired.version;
     let is_refused =
         running.is_minor_downgrade(target) || running.check_version_change_to(target).is_err();

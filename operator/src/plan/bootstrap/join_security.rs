@@ -31,7 +31,7 @@ pub(super) fn find_client_access_problem(
          members have left"
     } else if is_plaintext && !desired.allows_plaintext() {
         "the existing cluster's clients connect without TLS, which the new members would reject. \
-         Set spec.tls.mode to Preferred until all clients use TLS"
+         Set spec.tls.mode to Preferred until all clients use TLS, or to Disabled"
     } else {
         return None;
     };

@@ -19,7 +19,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     cluster::identity::ClusterIdentity,
-    observe::{ClaimView, DataDirSeedPodView, Observed, PodView},
+    observe::{ClaimView, DataDirSeedPodView, Observed, PodView, advice_for_unbound_pvc},
     plan::{
         Plan, Waiting, membership::data_loss::is_volume_unmountable,
         pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size,
@@ -443,12 +443,7 @@ impl InitialDataDirectoryPlanner<'_> {
 /// Returns advice on the PVC's StorageClass if the scheduler reports an unbound PVC in `pod_message`. The scheduler's
 /// own text is not enough: it is the same for a missing StorageClass and for a slow provisioner.
 fn describe_unbound_pvc(claim: &str, class: Option<&str>, pod_message: &str) -> Option<String> {
-    let advice = match class.filter(|it| !it.is_empty()) {
-        Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
-        None => "The PVC has no StorageClass, so it needs a default StorageClass or a matching \
-            PersistentVolume"
-            .to_owned(),
-    };
+    let advice = advice_for_unbound_pvc(class);
     pod_message
         .contains("unbound immediate PersistentVolumeClaims")
         .then(|| format!("PVC {claim} is not bound yet. {advice}"))

@@ -4,7 +4,6 @@
 //! `status.restore` therefore remembers a rejection until the user removes or changes the `restore` annotation.
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::in_place::pending_restore_wait_reason;
 use crate::{
@@ -85,7 +84,7 @@ pub(crate) fn why_restore_request_is_rejected(
                 .to_owned()
         }
         _ if serves => why_restore_target_is_in_future(desired, observed, now)
-            .or_else(|| why_restore_request_expired(recorded?, now))?,
+            .or_else(|| why_restore_request_expired(recorded, request.made_by, now))?,
         _ => return None,
     };
     Some(describe_restore_rejection(value, &why))
@@ -221,19 +220,25 @@ fn highest_possible_cluster_revision(observed: &Observed) -> Option<i64> {
     Some(revision.saturating_add_unsigned(committed.saturating_sub(report.applied_index)))
 }
 
-fn why_restore_request_expired(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
-    let exceeds = |since: &Option<Time>, limit| {
-        since.as_ref().is_some_and(|it| now.duration_since(it.0) > limit)
-    };
-    if exceeds(&recorded.blocked_since, BLOCKED_RESTORE_REQUEST_TIMEOUT) {
-        let why = recorded.message.as_deref().unwrap_or_default();
+fn why_restore_request_expired(
+    recorded: Option<&RestoreStatus>,
+    made_by: Option<Timestamp>,
+    now: Timestamp,
+) -> Option<String> {
+    let exceeds = |since: Timestamp, limit| now.duration_since(since) > limit;
+    let blocked = recorded.and_then(|it| Some((it.blocked_since.as_ref()?.0, &it.message)));
+    if let Some((_, why)) = blocked.filter(|it| exceeds(it.0, BLOCKED_RESTORE_REQUEST_TIMEOUT)) {
+        let why = why.as_deref().unwrap_or_default();
         let minutes = BLOCKED_RESTORE_REQUEST_TIMEOUT.as_mins();
         return Some(format!(
             "The request expired after being blocked for {minutes} minutes. Fix the cause before \
              you retry: \"{why}\""
         ));
     }
-    exceeds(&recorded.requested_at, PENDING_RESTORE_REQUEST_TIMEOUT).then(|| {
+    // The operator may have been down when the request was made.
+    let first_seen = recorded.and_then(|it| Some(it.requested_at.as_ref()?.0));
+    let requested_at = first_seen.into_iter().chain(made_by).min()?;
+    exceeds(requested_at, PENDING_RESTORE_REQUEST_TIMEOUT).then(|| {
         let hours = PENDING_RESTORE_REQUEST_TIMEOUT.as_hours();
         format!("The request expired, because the restore did not start within {hours} hours")
     })

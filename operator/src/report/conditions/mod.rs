@@ -62,14 +62,27 @@ pub(super) fn compute_conditions(
         with_hidden_spec_error(degraded, desired, plan),
         ready,
     ];
-    let backed_up = observed.backups.as_ref().and_then(|it| backup::backed_up_condition(it, now));
-    all.extend(
-        backed_up.map(|(holds, reason, message)| new_condition(BACKED_UP, holds, reason, message)),
-    );
+    all.extend(backed_up_condition(observed, now));
     all.extend(observed.certificates.as_ref().map(|it| certificates_condition(desired, it, now)));
     all.extend(split_brain_condition(desired, observed));
     all.extend(placement::members_spread_condition(desired, observed));
     set_transition_times(&observed.status.conditions, all, desired.generation, now)
+}
+
+fn backed_up_condition(observed: &Observed, now: Timestamp) -> Option<Condition> {
+    let backups = observed.backups.as_ref()?;
+    let (holds, reason, message) = backup::backed_up_condition(backups, now)?;
+    let archiver = backups.log.follower.as_ref();
+    let Some(archiver) = archiver.filter(|it| holds && (it.is_unreachable || it.is_unseen)) else {
+        return Some(new_condition(BACKED_UP, holds, reason, message));
+    };
+    let message = match archiver.is_unreachable {
+        true => message,
+        false => format!(
+            "the operator cannot reach port 8080 of the continuous backup pod. Allow that in your NetworkPolicy or service mesh. The pod is ready, so probably {message}"
+        ),
+    };
+    Some(with_unknown_status(new_condition(BACKED_UP, false, "ArchiverUnreachable", message)))
 }
 
 /// Returns `plan` with a Ready pod that the operator cannot reach as the cause of its wait, if it names no other.
@@ -133,14 +146,15 @@ fn change_rejection_reason_and_message(
 
 /// Whether the status should report the cluster as scaled to 0.
 ///
-/// True if `spec.size` is 0, with two exceptions: a member still runs on a deleted PVC, or this operator's pods are
-/// still handing the cluster over to external voters.
+/// True if `spec.size` is 0, unless a pause keeps the members running, one still runs on a deleted PVC, or this
+/// operator's pods are still handing the cluster over to external voters.
 fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
     desired.size == 0
         && plan::name_of_member_with_deleted_pvc(desired, observed).is_none()
         && !leaves
+        && !(desired.paused && observed.stateful_set_replicas() > 0)
 }
 
 fn available_condition(

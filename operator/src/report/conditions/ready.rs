@@ -16,7 +16,7 @@ use crate::{
     observe::{Observed, PodView},
     plan::{self, Plan, Waiting},
     report::mismatch::SpecMismatch,
-    validate::Desired,
+    validate::{Desired, describe_kept_settings},
 };
 
 /// A condition's reason and message.
@@ -57,6 +57,11 @@ pub(super) fn ready_condition(
     };
     let is_ready = why_not.is_none();
     let (reason, message) = why_not.unwrap_or_else(of_phase);
+    // The cause may be a setting that the user cannot see in the spec.
+    let message = match (!is_ready).then(|| describe_kept_settings(desired)).flatten() {
+        Some(kept) => format!("{}. {kept}", message.trim_end_matches('.')),
+        None => message,
+    };
     new_condition(READY, is_ready, &reason, message)
 }
 

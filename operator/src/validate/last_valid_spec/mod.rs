@@ -1,18 +1,23 @@
-//! Records the last valid spec in a StatefulSet annotation, as a fallback for two cases:
+//! Records the last valid spec in a StatefulSet annotation, as a fallback for three cases:
 //!
 //! - The current spec is invalid. The cluster then keeps running unchanged. As an exception, backups pause if the
 //!   invalid spec also turns on backup encryption.
 //! - An older CRD made the API server drop fields. The recorded values keep features such as TLS and backups on.
+//! - The spec omits a field whose default could harm the cluster (`validate/omitted_fields.rs`).
 
 use std::{borrow::Cow, collections::BTreeSet};
 
-use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim};
 use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::{
-    Desired, InvalidSpec,
+    Desired, InvalidSpec, cluster_identity,
+    omitted_fields::{
+        KEPT_VALUES_ANNOTATION, KeptValues, SettingsInEffect, describe_kept_fields,
+        fill_omitted_fields, find_field,
+    },
     pruned_fields::{
         explain_conflict, explain_policy_violation, pruned_fields_message, restore_pruned_fields,
         was_pruned_by_old_crd,
@@ -24,7 +29,8 @@ use crate::{
         EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError,
         TenantPolicy, repeated_flag_errors,
     },
-    cluster::identity::{DEFAULT_DOMAIN, DRILL_ANNOTATION},
+    cluster::identity::{ClusterIdentity, DEFAULT_DOMAIN, DRILL_ANNOTATION},
+    k8s::spec_filter::is_within_spec_limits,
     observe::is_owned_by,
     resources::LAST_VALID_SPEC_ANNOTATION,
 };
@@ -34,9 +40,28 @@ use crate::{
 struct StoredLastValidSpec {
     generation: Option<i64>,
     /// The names of the spec fields that the API server dropped from the EtcdCluster because an older CRD lacks them.
+    /// Also lists the `kept` fields, so that an earlier release never turns TLS off after a rollback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost: Vec<String>,
+    /// The fields that the user's spec omits, and that `spec` has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    kept: Vec<String>,
     spec: Map<String, Value>,
+}
+
+impl StoredLastValidSpec {
+    fn of(desired: &Desired) -> Option<Self> {
+        serde_json::from_str(desired.followed.as_ref()?).ok()
+    }
+
+    fn dropped_fields(&self) -> impl Iterator<Item = &String> {
+        self.lost.iter().filter(|it| !self.kept.contains(it))
+    }
+
+    fn kept_values(&self) -> KeptValues {
+        let value = |path: &String| Some((path.clone(), find_field(&self.spec, path)?.clone()));
+        self.kept.iter().filter_map(value).collect()
+    }
 }
 
 /// An EtcdCluster with its current spec if that is valid, or else with the last spec that was valid.
@@ -47,25 +72,34 @@ pub(crate) struct LastValidSpec<'a> {
     note: Option<String>,
     /// Whether the retention settings in `cluster` are certain to be what the user wants.
     may_prune: bool,
+    kept: KeptValues,
 }
 
 impl LastValidSpec<'_> {
-    /// Adds two things to `desired`: the last valid spec, to be saved in a StatefulSet annotation, and the reason why
-    /// the current spec is not used, if there is one.
+    pub(super) fn is_kept(&self, path: &str) -> bool {
+        self.kept.contains_key(path)
+    }
+
+    /// Adds to `desired` what the StatefulSet and the PVCs record about the spec, and the reason why the current spec
+    /// is not used, if there is one.
     pub(super) fn attach_spec_and_fallback_reason(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
+        let kept = json!(self.kept).to_string();
+        desired.claims.annotations.insert(KEPT_VALUES_ANNOTATION.to_owned(), kept);
         desired
     }
 }
 
-/// Returns the cluster with its current spec if that is valid, or else with the last valid one.
+/// Returns the cluster with its current spec if that is valid, or else with the last valid one. `read_claims` returns the
+/// PVCs that the cluster owns or adopts.
 ///
 /// # Errors
 /// Fails if the spec is invalid and no earlier valid spec is recorded.
 pub(crate) fn resolve_valid_spec<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
+    read_claims: impl FnOnce(&ClusterIdentity) -> Vec<PersistentVolumeClaim>,
     policy: &TenantPolicy,
 ) -> Result<LastValidSpec<'a>, InvalidSpec> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
@@ -76,12 +110,19 @@ pub(crate) fn resolve_valid_spec<'a>(
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
     let is_valid_by_itself = checked.is_ok();
-    let invalid = match checked
-        .and_then(|()| recover_fields_pruned_by_old_crd(cluster, last.as_ref(), policy))
-    {
-        Ok(recovered) => return Ok(recovered),
-        Err(invalid) => invalid,
-    };
+    let replicas = set.and_then(|it| it.spec.as_ref()?.replicas).unwrap_or_default();
+    let running = last.as_ref().filter(|_| cluster.is_bootstrapped() || replicas > 0);
+    let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok().filter(|_| running.is_none());
+    let claims = identity.as_ref().map(read_claims).unwrap_or_default();
+    let in_effect = running.map_or(SettingsInEffect::OnVolumes(&claims), |it| {
+        SettingsInEffect::Recorded(&it.spec, &it.kept)
+    });
+    let invalid =
+        match checked.and_then(|()| complete_spec(cluster, last.as_ref(), &in_effect, policy)) {
+            Ok(completed) => return Ok(completed),
+            Err(invalid) => invalid,
+        };
+    let kept = last.as_ref().map(StoredLastValidSpec::kept_values).unwrap_or_default();
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -103,14 +144,21 @@ pub(crate) fn resolve_valid_spec<'a>(
         note: text.cloned(),
         // If the spec is valid by itself, the error comes from pruned fields, which may be backup settings.
         may_prune: !is_valid_by_itself && !has_backup_error(&cluster.spec),
+        kept,
     })
+}
+
+/// Returns a sentence that names the omitted fields whose last values are in effect, if there are any.
+pub(crate) fn describe_kept_settings(desired: &Desired) -> Option<String> {
+    describe_kept_fields(&StoredLastValidSpec::of(desired)?.kept_values())
 }
 
 /// Returns a merge patch that adds the settings which an older CRD dropped from the spec, if there are any.
 pub(crate) fn patch_for_dropped_settings(desired: &Desired) -> Option<Value> {
-    let stored: StoredLastValidSpec = serde_json::from_str(desired.followed.as_ref()?).ok()?;
-    let is_dropped = |key: &str| stored.lost.iter().any(|it| it.split('.').next() == Some(key));
-    let patch: Map<_, _> = stored.spec.into_iter().filter(|(key, _)| is_dropped(key)).collect();
+    let stored = StoredLastValidSpec::of(desired)?;
+    let is_dropped =
+        |key: &str| stored.dropped_fields().any(|it| it.split('.').next() == Some(key));
+    let patch: Map<_, _> = stored.spec.clone().into_iter().filter(|it| is_dropped(&it.0)).collect();
     (!patch.is_empty()).then(|| patch.into())
 }
 
@@ -231,9 +279,10 @@ pub(crate) struct SpecForBackups<'a> {
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
+    read_claims: impl FnOnce(&ClusterIdentity) -> Vec<PersistentVolumeClaim>,
     policy: &TenantPolicy,
 ) -> SpecForBackups<'a> {
-    let Ok(followed) = resolve_valid_spec(cluster, set, policy) else {
+    let Ok(followed) = resolve_valid_spec(cluster, set, read_claims, policy) else {
         let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
         return SpecForBackups { cluster, may_prune: false };
     };
@@ -256,53 +305,93 @@ fn without_settings_invalid_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
     copy
 }
 
-/// Returns `cluster` with the fields that an older CRD pruned.
+/// Returns `cluster` with the fields that an older CRD pruned, and with values for the omitted ones.
 ///
 /// # Errors
 /// Fails if a later edit conflicts with those fields, or if `policy` forbids them.
-fn recover_fields_pruned_by_old_crd<'a>(
+fn complete_spec<'a>(
     cluster: &'a EtcdCluster,
     last: Option<&StoredLastValidSpec>,
+    in_effect: &SettingsInEffect<'_>,
     policy: &TenantPolicy,
 ) -> Result<LastValidSpec<'a>, InvalidSpec> {
-    let Value::Object(mut spec) = json!(cluster.spec) else {
-        return Ok(LastValidSpec {
-            cluster: Cow::Borrowed(cluster),
-            why: None,
-            note: None,
-            may_prune: true,
-        });
+    let mut spec = match json!(cluster.spec) {
+        Value::Object(fields) => fields,
+        _ => Map::new(),
     };
-    let mut lost = Vec::new();
-    if let Some(last) = last {
-        let was_dropped =
-            last.generation == cluster.metadata.generation || was_pruned_by_old_crd(cluster);
-        let is_lost = |field: &str| was_dropped || last.lost.iter().any(|it| it == field);
-        lost = restore_pruned_fields(&last.spec, &mut spec, is_lost);
-    }
+    let lost = last.map(|it| restore_lost_fields(cluster, it, &mut spec)).unwrap_or_default();
+    let is_restored = |path: &str| lost.iter().any(|it| path.starts_with(it.as_str()));
+    let kept = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
     let may_prune = lost.is_empty() || !has_backup_error(&cluster.spec);
-    let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
+    let is_changed = !lost.is_empty() || !kept.is_empty();
+    let completed = is_changed.then(|| cluster_with_json_spec(cluster, spec.clone())).flatten();
+    let mut cluster = completed.map_or(Cow::Borrowed(cluster), Cow::Owned);
+    if let Cow::Owned(completed) = &mut cluster {
+        check_completed_spec(completed, &lost, &kept, policy)?;
+    }
+    let why = (!lost.is_empty()).then(|| pruned_fields_message(&lost));
+    let note = StoredLastValidSpec {
+        generation: cluster.metadata.generation,
+        lost: lost.into_iter().chain(kept.keys().cloned()).collect(),
+        kept: kept.keys().cloned().collect(),
+        spec,
+    };
+    let text = serde_json::to_string(&note).ok();
+    Ok(LastValidSpec { why, note: text, cluster, may_prune, kept })
+}
+
+/// Copies the fields that an older CRD pruned from `last` to `spec`, and returns their paths.
+fn restore_lost_fields(
+    cluster: &EtcdCluster,
+    last: &StoredLastValidSpec,
+    spec: &mut Map<String, Value>,
+) -> Vec<String> {
+    let was_dropped =
+        last.generation == cluster.metadata.generation || was_pruned_by_old_crd(cluster);
+    // A cluster without TLS stays so without that field.
+    let is_tls_off = last.spec.get("tls").is_some_and(|it| it["mode"] == "Disabled");
+    let is_lost = |field: &str| {
+        let is_kept = last.kept.iter().any(|it| it == field) || field == "tls" && is_tls_off;
+        !is_kept
+            && !cluster.spec.omitted.is_written(field)
+            && (was_dropped || last.lost.iter().any(|it| it == field))
+    };
+    let mut restored = spec.clone();
+    let lost = restore_pruned_fields(&last.spec, &mut restored, is_lost);
     // An earlier build may have saved the same spec in another form, which only looks like a pruned field.
-    let restored = restored.flatten();
-    if restored.as_ref().is_some_and(|it| it.spec == cluster.spec) {
-        return recover_fields_pruned_by_old_crd(cluster, None, policy);
+    let is_same = |it: EtcdCluster| it.spec == cluster.spec;
+    if lost.is_empty() || cluster_with_json_spec(cluster, restored.clone()).is_some_and(is_same) {
+        return Vec::new();
     }
-    let mut cluster = restored.map_or(Cow::Borrowed(cluster), Cow::Owned);
-    if !lost.is_empty() {
-        validate_without_template_hash(&cluster, DEFAULT_DOMAIN)
-            .map_err(|error| explain_conflict(&error, &lost))?;
-        policy.enforce_on_cluster(cluster.to_mut());
-        if !cluster.spec.refused.is_empty() {
-            return Err(explain_policy_violation(&cluster.spec.refused, &lost));
-        }
+    *spec = restored;
+    lost
+}
+
+fn check_completed_spec(
+    cluster: &mut EtcdCluster,
+    lost: &[String],
+    kept: &KeptValues,
+    policy: &TenantPolicy,
+) -> Result<(), InvalidSpec> {
+    let with_kept = |error: String| {
+        let sentences: Vec<_> = [error].into_iter().chain(describe_kept_fields(kept)).collect();
+        InvalidSpec::Fields(SpecError::join_as_sentences(&sentences))
+    };
+    if describe_kept_fields(kept).is_some()
+        && !is_within_spec_limits(&json!(cluster.spec).to_string())
+    {
+        return Err(with_kept("the spec is too large".to_owned()));
     }
-    let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };
-    Ok(LastValidSpec {
-        why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),
-        note: serde_json::to_string(&note).ok(),
-        cluster,
-        may_prune,
-    })
+    validate_without_template_hash(cluster, DEFAULT_DOMAIN).map_err(|error| match lost {
+        [] => with_kept(error.to_string()),
+        _ => explain_conflict(&error, lost),
+    })?;
+    policy.enforce_on_cluster(cluster);
+    match (cluster.spec.refused.as_slice(), lost) {
+        ([], _) => Ok(()),
+        (errors, []) => Err(with_kept(SpecError::join_as_sentences(errors))),
+        (errors, _) => Err(explain_policy_violation(errors, lost)),
+    }
 }
 
 fn cluster_with_json_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Option<EtcdCluster> {

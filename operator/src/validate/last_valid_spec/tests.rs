@@ -1,7 +1,9 @@
 //! Tests of the fallback to the last valid spec, and of restoring pruned fields.
 
 use super::*;
-use crate::{resources::stateful_set::stateful_set, validate::validate};
+use crate::{
+    api::version::DEFAULT_VERSION, resources::stateful_set::stateful_set, validate::validate,
+};
 
 const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
 
@@ -9,15 +11,15 @@ fn resolve_valid_spec<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
 ) -> Result<LastValidSpec<'a>, InvalidSpec> {
-    super::resolve_valid_spec(cluster, set, &TenantPolicy::default())
+    super::resolve_valid_spec(cluster, set, |_| Vec::new(), &TenantPolicy::default())
 }
 
 fn spec_for_backups<'a>(cluster: &'a EtcdCluster, set: Option<&StatefulSet>) -> SpecForBackups<'a> {
-    super::spec_for_backups(cluster, set, &TenantPolicy::default())
+    super::spec_for_backups(cluster, set, |_| Vec::new(), &TenantPolicy::default())
 }
 
 fn cluster(generation: i64, spec: Value) -> EtcdCluster {
-    let status = json!({"clusterID": "c", "version": "3.6.17", "retentionPolicy": "Retain"});
+    let status = json!({"clusterID": "c", "version": DEFAULT_VERSION, "retentionPolicy": "Retain"});
     serde_json::from_value(json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
         "metadata": {"name": "demo", "namespace": "n", "uid": "u-1", "generation": generation},
@@ -112,7 +114,7 @@ fn fields_pruned_by_an_old_crd_are_restored_but_removed_fields_are_not() {
     let before = annotated_stateful_set(&cluster(1, had), None);
     let has_tls = |cluster: &EtcdCluster, set: &StatefulSet| {
         let followed = resolve_valid_spec(cluster, Some(set)).expect("a spec");
-        assert_eq!(followed.why.is_some(), followed.cluster.spec.tls.is_some());
+        assert_eq!(followed.why.is_some(), followed.cluster.spec.backup.is_some());
         followed.cluster.spec.tls.is_some() && followed.cluster.spec.backup.is_some()
     };
     assert!(!has_tls(&cluster(2, json!({"size": 3})), &before), "an edit");
@@ -150,7 +152,9 @@ fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
     assert_eq!(backup(&without(1), &before), json!(had.spec.backup), "pruned without an edit");
     let since = annotated_stateful_set(&without(1), Some(&before));
     assert_eq!(backup(&without(2), &since), json!(had.spec.backup), "edited since");
-    assert_eq!(backup(&without(2), &before), json!(without(2).spec.backup), "removed by the user");
+    let mut removed = json!(without(2).spec.backup);
+    removed["encryption"] = json!({"recipients": [RECIPIENT]});
+    assert_eq!(backup(&without(2), &before), removed, "removed by the user");
     assert_eq!(backup(&cluster(2, json!({"size": 3})), &since), Value::Null, "backups turned off");
     let no_schedule = cluster(2, json!({"size": 3, "backup": {"store": store}}));
     assert_eq!(backup(&no_schedule, &since), json!(had.spec.backup), "a conflicting edit");
@@ -262,7 +266,8 @@ fn nested_fields_pruned_by_an_old_crd_are_restored() {
         let set = annotated_stateful_set(&had, None);
         let (pruned, edited) = (cluster(1, old.clone()), cluster(2, old.clone()));
         assert_eq!(spec_for_backups(&pruned, Some(&set)).cluster.spec, had.spec, "{path}");
-        assert_eq!(spec_for_backups(&edited, Some(&set)).cluster.spec, edited.spec, "{path}");
+        let expected = if path == "networkPolicy.clientsFrom" { &had } else { &edited };
+        assert_eq!(spec_for_backups(&edited, Some(&set)).cluster.spec, expected.spec, "{path}");
     }
 }
 
@@ -273,14 +278,17 @@ fn restricted_mode_also_applies_to_restored_fields() {
     let pruned = annotated_stateful_set(&cluster(1, json!({})), Some(&before));
     let edited = cluster(2, json!({"image": "example.org/other"}));
     let policy = TenantPolicy { restricted: true, ..TenantPolicy::default() };
-    let used = super::resolve_valid_spec(&edited, Some(&pruned), &policy).expect("a spec");
+    let used =
+        super::resolve_valid_spec(&edited, Some(&pruned), |_| Vec::new(), &policy).expect("a spec");
     assert_eq!(used.cluster.spec, privileged.spec);
     let why = used.why.expect("a rejection");
     assert!(why.contains("add spec.podTemplate.spec back"), "{why}");
     assert!(why.contains("back with allowed values"), "{why}");
     let allowed = cluster(3, json!({"podTemplate": {"spec": {"hostNetwork": false}}}));
     assert_eq!(
-        super::resolve_valid_spec(&allowed, Some(&pruned), &policy).expect("a spec").why,
+        super::resolve_valid_spec(&allowed, Some(&pruned), |_| Vec::new(), &policy)
+            .expect("a spec")
+            .why,
         None
     );
 }
@@ -325,4 +333,81 @@ fn only_a_drill_may_start_with_two_values_for_one_flag() {
     assert!(check_spec_against_newer_rules(&new, None).is_err());
     new.annotations_mut().insert("etcd.etcd.io/drill".to_owned(), "backup".to_owned());
     assert_eq!(check_spec_against_newer_rules(&new, None), Ok(()));
+}
+
+/// Returns the spec in effect after `before` was edited to `after`, and again after the StatefulSet has recorded that.
+fn spec_after_edit(before: Value, after: &Value) -> Value {
+    let set = annotated_stateful_set(&cluster(1, before), None);
+    let edited = cluster(2, after.clone());
+    let first = resolve_valid_spec(&edited, Some(&set)).expect("a spec");
+    let set = annotated_stateful_set(&edited, Some(&set));
+    let again = resolve_valid_spec(&edited, Some(&set)).expect("a spec");
+    assert_eq!((&first.why, &again.why), (&None, &None));
+    assert_eq!(first.cluster.spec, again.cluster.spec);
+    json!(again.cluster.spec)
+}
+
+fn spec_with_harmful_defaults() -> Value {
+    json!({
+        "tls": {"dnsNames": ["etcd.example.org"]},
+        "networkPolicy": {"clientsFrom": [{"podSelector": {}}]},
+        "storage": {"size": "8Gi", "storageClassName": "encrypted"},
+        "options": {"autoCompactionMode": "revision", "autoCompactionRetention": "900000"},
+        "clientService": {"spec": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["192.0.2.0/24"]}},
+        "backup": {
+            "store": {"volume": {"claimName": "b"}}, "schedule": "0 * * * *", "keep": {"daily": 90},
+            "continuous": {"keep": "30d"}, "encryption": {"recipients": [RECIPIENT]},
+        },
+    })
+}
+
+#[test]
+fn an_omitted_field_keeps_its_value_if_the_default_could_do_harm() {
+    let before = spec_with_harmful_defaults();
+    let store = &before["backup"]["store"];
+    let after = json!({
+        "clientService": {"spec": {"type": "LoadBalancer"}},
+        "backup": {"store": store, "schedule": "0 * * * *", "continuous": {}},
+    });
+    assert_eq!(spec_after_edit(before.clone(), &after), json!(cluster(1, before).spec));
+}
+
+#[test]
+fn false_and_new_values_replace_the_kept_ones() {
+    let before = spec_with_harmful_defaults();
+    let after = json!({
+        "tls": false, "networkPolicy": false, "options": {"autoCompactionMode": "periodic"},
+        "backup": {"store": before["backup"]["store"], "encryption": false},
+    });
+    let spec = spec_after_edit(before, &after);
+    assert_eq!(spec["tls"]["mode"], "Disabled");
+    for path in ["/networkPolicy", "/backup/encryption", "/options/autoCompactionRetention"] {
+        assert_eq!(spec.pointer(path), None, "{path}");
+    }
+}
+
+#[test]
+fn only_a_cluster_without_data_gets_tls_by_default() {
+    let has_tls = |cluster: &EtcdCluster, member: Option<&str>| {
+        let claim = json!({"metadata": {"annotations": {"etcd.etcd.io/member": member}}});
+        let claims = member.map(|_| serde_json::from_value(claim).expect("a PVC"));
+        let read = |_: &_| claims.into_iter().collect();
+        let valid = super::resolve_valid_spec(cluster, None, read, &TenantPolicy::default());
+        valid.expect("a spec").cluster.spec.tls.is_some()
+    };
+    let running = cluster(1, json!({}));
+    let new = EtcdCluster { status: None, ..running.clone() };
+    assert!(has_tls(&new, None) && has_tls(&new, Some("c/1/u/3.6.17/tls")));
+    assert!(!has_tls(&running, None) && !has_tls(&new, Some("c/1/u/3.6.17")));
+    assert_eq!(spec_after_edit(json!({}), &json!({"size": 5})).get("tls"), None);
+}
+
+/// An earlier release restores the fields that the record lists as `lost`, whatever the generation.
+#[test]
+fn the_record_keeps_an_earlier_release_from_turning_tls_off() {
+    let set = annotated_stateful_set(&EtcdCluster { status: None, ..cluster(1, json!({})) }, None);
+    let record: Value =
+        serde_json::from_str(&set.annotations()[LAST_VALID_SPEC_ANNOTATION]).unwrap();
+    assert!(record["lost"].as_array().unwrap().contains(&json!("tls")), "{record}");
+    assert_eq!(record["spec"]["tls"]["mode"], "Required");
 }

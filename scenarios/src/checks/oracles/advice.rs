@@ -100,6 +100,7 @@ impl ClusterEvidence<'_> {
             ),
             "UpgradePathRefused" | "DowngradeRefused" => unless(
                 running.any(|it| !can_share_cluster(it, &self.resource.version))
+                    || self.may_panic_on_old_log()
                     || self.is_spec_questionable(),
                 "etcd supports that version change",
             ),
@@ -108,6 +109,11 @@ impl ClusterEvidence<'_> {
                 "the backup store works",
             ),
         }
+    }
+
+    /// etcd 3.7.0 to 3.7.3 cannot read what 3.5 has logged, and only a cluster's whole history rules that out.
+    fn may_panic_on_old_log(&self) -> bool {
+        self.resource.version.parse::<EtcdVersion>().is_ok_and(|it| it.minor == 7 && it.patch < 4)
     }
 
     fn may_volume_shrink(&self) -> bool {

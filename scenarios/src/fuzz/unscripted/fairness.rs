@@ -6,7 +6,7 @@ use chaos::targeting::FaultTarget;
 use serde_json::Value;
 
 use crate::{
-    inputs::{INPUT_TABLE, SpecValidity, YamlFlowMapping},
+    inputs::{INPUT_TABLE, SpecValidity},
     scenario::{
         Action, Expectation, Instruction, Oracle, Scenario, UserAction,
         actions::{
@@ -53,6 +53,16 @@ enum ObstacleToOperator<'a> {
     Annotation(&'a str),
 }
 
+/// Applies the YAML of a line that creates or patches the cluster. A new cluster without `tls` gets the default.
+pub(super) fn merge_into_spec(spec: &mut Value, action: &UserAction) {
+    let patch = action.yaml_argument().value();
+    json_patch::merge(spec, patch);
+    if action.matches_definition(&CREATE_WITH_SPEC) && patch.get("tls").is_some_and(Value::is_null)
+    {
+        spec["tls"] = serde_json::json!({});
+    }
+}
+
 struct ScenarioFeasibilityChecker<'a> {
     scenario: &'a Scenario,
     spec: Value,
@@ -73,7 +83,8 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
                 .is_some_and(|it| it.may_block_progress)
         };
         if action.matches_definition(&CREATE_WITH_SPEC) || action.matches_definition(&PATCH_SPEC) {
-            return self.apply_patch(action.yaml_argument());
+            merge_into_spec(&mut self.spec, action);
+            return self.check_referenced_objects_exist();
         } else if action.matches_definition(&generic::ANNOTATE_CLUSTER) && blocks() {
             self.obstacles.insert(ObstacleToOperator::Annotation(action.annotation_key()));
         } else if action.matches_definition(&generic::REMOVE_ANNOTATION) {
@@ -86,8 +97,7 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
         Ok(())
     }
 
-    fn apply_patch(&mut self, patch: &YamlFlowMapping) -> Result<(), &'static str> {
-        json_patch::merge(&mut self.spec, patch.value());
+    fn check_referenced_objects_exist(&self) -> Result<(), &'static str> {
         let was_done =
             |line: &String| parse_instruction(line).is_some_and(|it| self.done.contains(&&it));
         let valid = INPUT_TABLE.fields_set_in_spec(&self.spec).filter(|(path, field)| {
@@ -142,7 +152,8 @@ impl<'a> ScenarioFeasibilityChecker<'a> {
         match oracle {
             Oracle::EditHasEffect(patch) => {
                 let before = self.spec.clone();
-                self.apply_patch(patch)?;
+                json_patch::merge(&mut self.spec, patch.value());
+                self.check_referenced_objects_exist()?;
                 (self.spec != before).then_some(()).ok_or(
                     "the scenario expects the operator to react to a spec patch, but that \
                         patch leaves the spec unchanged",

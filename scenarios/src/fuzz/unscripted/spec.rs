@@ -152,9 +152,14 @@ impl SpecGenerator {
         }
     }
 
-    /// Returns the merge patch that turns `declared`, the spec in the scenario header, into the generated spec.
+    /// Returns the merge patch that turns `declared`, the spec in the scenario header, into the generated spec. It
+    /// leaves the default TLS settings to the operator.
     pub(super) fn diff_from_declared_spec(&self, declared: &Cluster) -> YamlFlowMapping {
-        json_path::diff(&declared.to_etcd_cluster_spec(), &self.valid).into()
+        let mut patch = json_path::diff(&declared.to_etcd_cluster_spec(), &self.valid);
+        if patch["tls"] == json!({}) {
+            patch["tls"] = Value::Null;
+        }
+        patch.into()
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.

@@ -65,7 +65,7 @@ fn every_generated_spec_has_known_validity() {
             if action.matches_definition(&CREATE_WITH_SPEC) {
                 spec = made.cluster.to_etcd_cluster_spec();
             }
-            json_patch::merge(&mut spec, action.yaml_argument().value());
+            super::fairness::merge_into_spec(&mut spec, action);
             let validity = INPUT_TABLE.validity_of_spec(&spec);
             assert_ne!(validity, SpecValidity::Unknown, "{spec}\n{made}");
         }

@@ -19,7 +19,10 @@ use crate::{
         },
         room::{Room, has_member_without_node_for_volume},
     },
-    client::{object_fields::FlattenedObjectFields, second_cluster_name},
+    client::{
+        effective_spec::opt_out_of_default_tls, object_fields::FlattenedObjectFields,
+        second_cluster_name,
+    },
     inputs::{INPUT_TABLE, YamlFlowMapping},
     report::{TimelineEntrySource, Verdict},
     runner::expect::expectation_timeout_failure,
@@ -233,6 +236,7 @@ impl ScenarioRun<'_> {
             (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
         json_path::remove(&mut spec, "bootstrap");
+        opt_out_of_default_tls(&mut spec);
         // An anti-affinity rule selects the pods of its own cluster by name.
         let label = |name: &str| format!(r#""app.kubernetes.io/instance":"{name}""#);
         let spec = spec.to_string().replace(&label(&self.scenario.cluster.name), &label(&name));

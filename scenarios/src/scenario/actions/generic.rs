@@ -33,7 +33,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     syntax: "create the cluster with <yaml>",
     meaning: "the user creates the cluster that the scenario header declares, with this YAML merged \
-         into its spec",
+         into its spec. `tls: null` leaves that field out, so the cluster gets the operator's default",
     check_and_update_state: |state, it| {
         state.create_cluster()?;
         state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
@@ -46,7 +46,8 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
 
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     syntax: "patch the spec with <yaml>",
-    meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
+    meaning: "the user sends a merge patch for the spec, in which `null` removes a field. \
+         `tls: null` turns TLS off",
     check_and_update_state: track_patch,
     data: EffectOnClusterData::MembersChange,
     perform: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),

@@ -72,7 +72,10 @@ impl Stage {
         self.create_with(json!({"size": size, "version": IMAGE_VERSION})).await;
     }
 
-    pub async fn create_with(&self, spec: Value) {
+    pub async fn create_with(&self, mut spec: Value) {
+        if spec.get("tls").is_none() {
+            spec["tls"] = json!(false);
+        }
         let crd = operator::cluster_crd();
         let cluster: DynamicObject = serde_json::from_value(json!({
             "apiVersion": format!("{}/{}", crd.spec.group, crd.spec.versions[0].name),
@@ -106,7 +109,8 @@ impl Stage {
     /// Members that the whole cluster agrees on: every pod was asked, all gave the same list.
     pub async fn members(&self) -> Option<usize> {
         let pods: Api<Pod> = Api::default_namespaced(self.user.clone());
-        let pods = pods.list(&ListParams::default()).await.ok()?;
+        let mut pods = pods.list(&ListParams::default()).await.ok()?;
+        pods.items.retain(|it| !it.name_any().ends_with("-backup"));
         let mut answers = Vec::new();
         for pod in &pods {
             let ip = pod.status.as_ref()?.pod_ip.clone()?;

@@ -11,7 +11,9 @@ use k8s_openapi::api::{
 };
 use kube::{
     Api, Client,
-    api::{DeleteParams, Patch, PatchParams, PostParams, PropagationPolicy},
+    api::{
+        ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, PropagationPolicy,
+    },
 };
 use operator::{EtcdCluster, LeaderElectionConfig, Options};
 use serde_json::{Value, json};
@@ -47,15 +49,18 @@ impl Stage {
     }
 
     pub async fn create(&self, name: &str, size: u32) {
-        let cluster: EtcdCluster = serde_json::from_value(json!({
+        // The typed form of `tls: false` is `mode: Disabled`, which would survive a later merge patch of `tls`.
+        let cluster: DynamicObject = serde_json::from_value(json!({
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",
             "metadata": {"name": name},
-            "spec": {"size": size, "storage": {"retentionPolicy": "Delete"}},
+            "spec": {"size": size, "storage": {"retentionPolicy": "Delete"}, "tls": false},
         }))
         .unwrap();
-        let created = self.clusters().create(&PostParams::default(), &cluster).await;
-        created.unwrap();
+        let resource = ApiResource::erase::<EtcdCluster>(&());
+        let clusters: Api<DynamicObject> =
+            Api::default_namespaced_with(self.user.clone(), &resource);
+        clusters.create(&PostParams::default(), &cluster).await.unwrap();
     }
 
     pub async fn scale(&self, size: u32) {

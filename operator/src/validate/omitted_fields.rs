@@ -1,0 +1,146 @@
+//! Gives values to the spec fields that are omitted, and whose default could harm a running cluster.
+//!
+//! A new cluster gets TLS. An existing one, or one that adopts volumes, keeps what is in effect. The source is the last
+//! valid spec. While the StatefulSet that records it is missing, the PVCs and the status stand in.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt;
+use serde_json::{Map, Value, json};
+
+use crate::{
+    api::{EtcdCluster, TlsOptions, version::EtcdVersion},
+    k8s::spec_filter::is_within_spec_limits,
+    resources::member_annotation::{PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation},
+};
+
+/// The PVC annotation with the [`KeptValues`], in JSON.
+pub(super) const KEPT_VALUES_ANNOTATION: &str = "etcd.etcd.io/kept-settings";
+
+const COMPACTION_MODE: &str = "options.autoCompactionMode";
+const COMPACTION_RETENTION: &str = "options.autoCompactionRetention";
+
+/// The values of omitted fields, by dotted path. Has no entry where the parser's default is right.
+pub(super) type KeptValues = BTreeMap<String, Value>;
+
+/// What an existing cluster runs with.
+pub(super) enum SettingsInEffect<'a> {
+    /// The last valid spec, and those of its fields that were already omitted.
+    Recorded(&'a Map<String, Value>, &'a [String]),
+    /// The cluster's own PVCs, or those that it adopts.
+    OnVolumes(&'a [PersistentVolumeClaim]),
+}
+
+/// Adds the values in effect to `spec`, the JSON form of the spec of `cluster`, and returns them.
+pub(super) fn fill_omitted_fields(
+    cluster: &EtcdCluster,
+    spec: &mut Map<String, Value>,
+    in_effect: &SettingsInEffect<'_>,
+    is_filled: impl Fn(&str) -> bool,
+) -> KeptValues {
+    let omitted = &cluster.spec.omitted.0;
+    let mut values = match in_effect {
+        SettingsInEffect::Recorded(last, kept) => values_from_last_spec(cluster, last, kept),
+        SettingsInEffect::OnVolumes(claims) => values_from_volumes(cluster, claims),
+    };
+    // The retention counts in the unit of its mode, so one is not kept beside a new value of the other.
+    let has_new_mode = !omitted.contains(&COMPACTION_MODE)
+        && find_field(spec, COMPACTION_MODE) != values.get(COMPACTION_MODE);
+    if has_new_mode || !omitted.contains(&COMPACTION_RETENTION) {
+        values.retain(|path, _| ![COMPACTION_MODE, COMPACTION_RETENTION].contains(&path.as_str()));
+    }
+    // Kubernetes rejects source ranges on any other Service.
+    if find_field(spec, "clientService.spec.type").is_none_or(|it| it != "LoadBalancer") {
+        values.remove("clientService.spec.loadBalancerSourceRanges");
+    }
+    let mut kept = KeptValues::new();
+    for path in omitted.iter().filter(|it| !is_filled(it)) {
+        let Some(value) = values.remove(*path) else { continue };
+        // The next release may have another default version.
+        let is_needed = *path == "version" || find_field(spec, path) != Some(&value);
+        if is_needed && insert_if_parent_exists(spec, path, &value) {
+            kept.insert((*path).to_owned(), value);
+        }
+    }
+    kept
+}
+
+fn values_from_last_spec(
+    cluster: &EtcdCluster,
+    last: &Map<String, Value>,
+    kept: &[String],
+) -> KeptValues {
+    let paths = cluster.spec.omitted.0.iter().copied().chain([COMPACTION_MODE]);
+    let mut values: KeptValues =
+        paths.filter_map(|path| Some((path.to_owned(), find_field(last, path)?.clone()))).collect();
+    // A value that the user has just removed may never have taken effect.
+    let is_just_removed = |path: &str| kept.iter().all(|it| it != path);
+    if let Some(running) = running_version(cluster).filter(|_| is_just_removed("version")) {
+        values.insert("version".to_owned(), running);
+    }
+    let reported = cluster.status.as_ref().and_then(|it| it.volume_size.as_ref());
+    if let Some((size, reported)) = values.get_mut("storage.size").zip(reported)
+        && is_just_removed("storage.size")
+        && *size != json!(cluster.spec.storage.size)
+    {
+        *size = json!(reported);
+    }
+    values
+}
+
+fn values_from_volumes(cluster: &EtcdCluster, claims: &[PersistentVolumeClaim]) -> KeptValues {
+    let annotation = |key| claims.iter().filter_map(move |it| it.annotations().get(key));
+    let data: Vec<PvcMemberAnnotation> =
+        annotation(PVC_MEMBER_IDENTITY_ANNOTATION).filter_map(|it| it.parse().ok()).collect();
+    let status = cluster.status.as_ref().filter(|_| cluster.is_bootstrapped());
+    let is_new = status.is_none() && data.is_empty();
+    let kept = annotation(KEPT_VALUES_ANNOTATION)
+        .filter(|it| is_within_spec_limits(it))
+        .find_map(|it| serde_json::from_str(it).ok());
+    let mut values: KeptValues = kept.filter(|_| !is_new).unwrap_or_default();
+    let has_tls = status.map_or_else(|| data.iter().any(|it| it.over_tls), |it| it.tls.is_some());
+    if is_new || has_tls {
+        values.entry("tls".to_owned()).or_insert_with(|| json!(TlsOptions::default()));
+    }
+    let on_volumes = || data.iter().filter_map(|it| supported_version(&it.version)).max();
+    let version = running_version(cluster).or_else(|| Some(json!(on_volumes()?.to_string())));
+    values.insert("version".to_owned(), version.unwrap_or_else(|| json!(cluster.spec.version)));
+    values
+}
+
+fn running_version(cluster: &EtcdCluster) -> Option<Value> {
+    let version = supported_version(cluster.status.as_ref()?.version.as_ref()?)?;
+    Some(json!(version.to_string()))
+}
+
+fn supported_version(text: &str) -> Option<EtcdVersion> {
+    text.parse::<EtcdVersion>().ok().filter(|it| it.is_supported())
+}
+
+pub(super) fn find_field<'a>(spec: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
+    let mut names = path.split('.');
+    let top = spec.get(names.next()?)?;
+    names.try_fold(top, |value, name| value.get(name)).filter(|it| !it.is_null())
+}
+
+fn insert_if_parent_exists(spec: &mut Map<String, Value>, path: &str, value: &Value) -> bool {
+    let Some((parent, rest)) = path.split_once('.') else {
+        spec.insert(path.to_owned(), value.clone());
+        return true;
+    };
+    let parent = spec.get_mut(parent).and_then(Value::as_object_mut);
+    parent.is_some_and(|it| insert_if_parent_exists(it, rest, value))
+}
+
+/// Returns a sentence that names the `kept` fields, except for those that only have a new cluster's default.
+pub(super) fn describe_kept_fields(kept: &KeptValues) -> Option<String> {
+    let is_default = |path: &str, value| {
+        path == "version" || path == "tls" && value == &json!(TlsOptions::default())
+    };
+    let named = kept.iter().filter(|(path, value)| !is_default(path, *value));
+    let paths: Vec<String> = named.map(|(path, _)| format!("spec.{path}")).collect();
+    (!paths.is_empty()).then(|| {
+        format!("The spec omits {}, so the last values stay until you set others", paths.join(", "))
+    })
+}
