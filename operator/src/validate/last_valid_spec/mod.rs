@@ -43,9 +43,8 @@ struct StoredLastValidSpec {
     /// Also lists the `kept` fields, so that an earlier release never turns TLS off after a rollback.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost: Vec<String>,
-    /// The fields that the user's spec omits, and that `spec` has.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    kept: Vec<String>,
+    /// The fields that the user's spec omits, and that `spec` has. `None` if an earlier release wrote the record.
+    kept: Option<Vec<String>>,
     spec: Map<String, Value>,
 }
 
@@ -54,13 +53,27 @@ impl StoredLastValidSpec {
         serde_json::from_str(desired.followed.as_ref()?).ok()
     }
 
+    fn parse(text: &str, cluster: &EtcdCluster) -> Option<Self> {
+        let mut stored: Self = serde_json::from_str(text).ok()?;
+        if stored.kept.is_none() {
+            // After a rollback, the earlier release has recorded the kept fields as lost.
+            let is_omitted = |path: &&String| cluster.spec.omitted.0.contains(&path.as_str());
+            stored.kept = Some(stored.lost.iter().filter(is_omitted).cloned().collect());
+        }
+        Some(stored)
+    }
+
+    fn kept_fields(&self) -> &[String] {
+        self.kept.as_deref().unwrap_or_default()
+    }
+
     fn dropped_fields(&self) -> impl Iterator<Item = &String> {
-        self.lost.iter().filter(|it| !self.kept.contains(it))
+        self.lost.iter().filter(|it| !self.kept_fields().contains(it))
     }
 
     fn kept_values(&self) -> KeptValues {
         let value = |path: &String| Some((path.clone(), find_field(&self.spec, path)?.clone()));
-        self.kept.iter().filter_map(value).collect()
+        self.kept_fields().iter().filter_map(value).collect()
     }
 }
 
@@ -105,7 +118,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let set = set.filter(|set| is_owned_by(*set, uid));
     let text = set.and_then(|set| set.annotations().get(LAST_VALID_SPEC_ANNOTATION));
-    let last = text.and_then(|text| serde_json::from_str::<StoredLastValidSpec>(text).ok());
+    let last = text.and_then(|text| StoredLastValidSpec::parse(text, cluster));
     let last_spec = last.as_ref().map(|it| &it.spec);
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
@@ -115,7 +128,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok().filter(|_| running.is_none());
     let claims = identity.as_ref().map(read_claims).unwrap_or_default();
     let in_effect = running.map_or(SettingsInEffect::OnVolumes(&claims), |it| {
-        SettingsInEffect::Recorded(&it.spec, &it.kept)
+        SettingsInEffect::Recorded(&it.spec, it.kept_fields())
     });
     let invalid =
         match checked.and_then(|()| complete_spec(cluster, last.as_ref(), &in_effect, policy)) {
@@ -333,7 +346,7 @@ fn complete_spec<'a>(
     let note = StoredLastValidSpec {
         generation: cluster.metadata.generation,
         lost: lost.into_iter().chain(kept.keys().cloned()).collect(),
-        kept: kept.keys().cloned().collect(),
+        kept: Some(kept.keys().cloned().collect()),
         spec,
     };
     let text = serde_json::to_string(&note).ok();
@@ -351,7 +364,8 @@ fn restore_lost_fields(
     // A cluster without TLS stays so without that field.
     let is_tls_off = last.spec.get("tls").is_some_and(|it| it["mode"] == "Disabled");
     let is_lost = |field: &str| {
-        let is_kept = last.kept.iter().any(|it| it == field) || field == "tls" && is_tls_off;
+        let is_kept =
+            last.kept_fields().iter().any(|it| it == field) || field == "tls" && is_tls_off;
         !is_kept
             && !cluster.spec.omitted.is_written(field)
             && (was_dropped || last.lost.iter().any(|it| it == field))

@@ -411,3 +411,19 @@ fn the_record_keeps_an_earlier_release_from_turning_tls_off() {
     assert!(record["lost"].as_array().unwrap().contains(&json!("tls")), "{record}");
     assert_eq!(record["spec"]["tls"]["mode"], "Required");
 }
+
+#[test]
+fn kept_fields_do_not_count_as_pruned_after_a_rollback() {
+    let omitting = cluster(2, json!({}));
+    let spec = cluster(1, json!({"tls": {}, "networkPolicy": {}})).spec;
+    let of_earlier_release =
+        json!({"generation": 2, "lost": ["tls", "networkPolicy"], "spec": spec});
+    let mut set = annotated_stateful_set(&omitting, None);
+    set.annotations_mut()
+        .insert(LAST_VALID_SPEC_ANNOTATION.to_owned(), of_earlier_release.to_string());
+    let rewritten = annotated_stateful_set(&omitting, Some(&set));
+    for set in [&set, &rewritten] {
+        let valid = resolve_valid_spec(&omitting, Some(set)).expect("a spec");
+        assert_eq!((&valid.why, &valid.cluster.spec), (&None, &spec));
+    }
+}
