@@ -1,7 +1,7 @@
 //! The spec fields whose default could harm a running cluster, so that omitting one keeps the value in effect.
 
 /// The comments say what the defaults would do. A parent precedes its fields.
-const KEPT_IF_OMITTED: [&str; 16] = [
+const KEPT_IF_OMITTED: [&str; 18] = [
     // Expose the data, or lock out the clients.
     "tls",
     "tls.trustJoinedCAForClients",
@@ -10,6 +10,8 @@ const KEPT_IF_OMITTED: [&str; 16] = [
     "networkPolicy.metricsFrom",
     "clientService.spec.loadBalancerSourceRanges",
     "backup.encryption",
+    "backup.store.s3.serverSideEncryption",
+    "backup.store.s3.kmsKeyId",
     // Downgrade etcd.
     "version",
     // Replace the volumes, or put new members on other storage.

@@ -20,28 +20,36 @@ pub(super) const KEPT_VALUES_ANNOTATION: &str = "etcd.etcd.io/kept-settings";
 
 const COMPACTION_MODE: &str = "options.autoCompactionMode";
 const COMPACTION_RETENTION: &str = "options.autoCompactionRetention";
+const S3_BUCKET: &str = "backup.store.s3.bucket";
+const S3_ENCRYPTION: &str = "backup.store.s3.serverSideEncryption";
+const S3_KMS_KEY: &str = "backup.store.s3.kmsKeyId";
 
 /// The values of omitted fields, by dotted path. Has no entry where the parser's default is right.
 pub(super) type KeptValues = BTreeMap<String, Value>;
 
 /// What an existing cluster runs with.
 pub(super) enum SettingsInEffect<'a> {
-    /// The last valid spec, and those of its fields that were already omitted.
-    Recorded(&'a Map<String, Value>, &'a [String]),
+    /// The last valid spec, those of its fields that were already omitted, and the dormant values.
+    Recorded(&'a Map<String, Value>, &'a [String], &'a KeptValues),
     /// The cluster's own PVCs, or those that it adopts.
     OnVolumes(&'a [PersistentVolumeClaim]),
 }
 
-/// Adds the values in effect to `spec`, the JSON form of the spec of `cluster`, and returns them.
+/// Adds the values in effect to `spec`, the JSON form of the spec of `cluster`. Returns them, and the dormant values:
+/// the backup settings that apply again once `spec.backup` is back.
 pub(super) fn fill_omitted_fields(
     cluster: &EtcdCluster,
     spec: &mut Map<String, Value>,
     in_effect: &SettingsInEffect<'_>,
     is_filled: impl Fn(&str) -> bool,
-) -> KeptValues {
+) -> (KeptValues, KeptValues) {
     let omitted = &cluster.spec.omitted.0;
     let mut values = match in_effect {
-        SettingsInEffect::Recorded(last, kept) => values_from_last_spec(cluster, last, kept),
+        SettingsInEffect::Recorded(last, kept, dormant) => {
+            let mut values = KeptValues::clone(dormant);
+            values.extend(values_from_last_spec(cluster, last, kept));
+            values
+        }
         SettingsInEffect::OnVolumes(claims) => values_from_volumes(cluster, claims),
     };
     // The retention counts in the unit of its mode, so one is not kept beside a new value of the other.
@@ -54,6 +62,14 @@ pub(super) fn fill_omitted_fields(
     if find_field(spec, "clientService.spec.type").is_none_or(|it| it != "LoadBalancer") {
         values.remove("clientService.spec.loadBalancerSourceRanges");
     }
+    let mut dormant = KeptValues::new();
+    if spec.contains_key("backup") {
+        forget_replaced_s3_encryption(spec, &mut values);
+    } else if omitted.contains(&"backup.encryption") {
+        // With `backup: false`, no field of it counts as omitted.
+        dormant.clone_from(&values);
+        dormant.retain(|path, _| path.starts_with("backup."));
+    }
     let mut kept = KeptValues::new();
     for path in omitted.iter().filter(|it| !is_filled(it)) {
         let Some(value) = values.remove(*path) else { continue };
@@ -63,7 +79,22 @@ pub(super) fn fill_omitted_fields(
             kept.insert((*path).to_owned(), value);
         }
     }
-    kept
+    (kept, dormant)
+}
+
+/// Removes the S3 encryption settings that belong to another bucket, or that conflict with those in `spec`.
+fn forget_replaced_s3_encryption(spec: &Map<String, Value>, values: &mut KeptValues) {
+    let is_other_bucket =
+        values.get(S3_BUCKET).is_some_and(|it| find_field(spec, S3_BUCKET) != Some(it));
+    let (mode, has_key) = (find_field(spec, S3_ENCRYPTION), find_field(spec, S3_KMS_KEY).is_some());
+    // A key implies `aws:kms`, which is weaker only than the dual-layer mode.
+    let is_dual_layer = values.get(S3_ENCRYPTION).is_some_and(|it| it == "aws:kms:dsse");
+    if is_other_bucket || mode.is_some() || has_key && !is_dual_layer {
+        values.remove(S3_ENCRYPTION);
+    }
+    if is_other_bucket || has_key || mode.is_some_and(|it| it == "AES256") {
+        values.remove(S3_KMS_KEY);
+    }
 }
 
 fn values_from_last_spec(
@@ -71,7 +102,7 @@ fn values_from_last_spec(
     last: &Map<String, Value>,
     kept: &[String],
 ) -> KeptValues {
-    let paths = cluster.spec.omitted.0.iter().copied().chain([COMPACTION_MODE]);
+    let paths = cluster.spec.omitted.0.iter().copied().chain([COMPACTION_MODE, S3_BUCKET]);
     let mut values: KeptValues =
         paths.filter_map(|path| Some((path.to_owned(), find_field(last, path)?.clone()))).collect();
     // A value that the user has just removed may never have taken effect.

@@ -45,6 +45,9 @@ struct StoredLastValidSpec {
     lost: Vec<String>,
     /// The fields that the user's spec omits, and that `spec` has. `None` if an earlier release wrote the record.
     kept: Option<Vec<String>>,
+    /// The backup settings from before `spec.backup` was omitted.
+    #[serde(default, skip_serializing_if = "KeptValues::is_empty")]
+    dormant: KeptValues,
     spec: Map<String, Value>,
 }
 
@@ -128,14 +131,15 @@ pub(crate) fn resolve_valid_spec<'a>(
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok().filter(|_| running.is_none());
     let claims = identity.as_ref().map(read_claims).unwrap_or_default();
     let in_effect = running.map_or(SettingsInEffect::OnVolumes(&claims), |it| {
-        SettingsInEffect::Recorded(&it.spec, it.kept_fields())
+        SettingsInEffect::Recorded(&it.spec, it.kept_fields(), &it.dormant)
     });
     let invalid =
         match checked.and_then(|()| complete_spec(cluster, last.as_ref(), &in_effect, policy)) {
             Ok(completed) => return Ok(completed),
             Err(invalid) => invalid,
         };
-    let kept = last.as_ref().map(StoredLastValidSpec::kept_values).unwrap_or_default();
+    let kept = last.iter().flat_map(|it| it.kept_values().into_iter().chain(it.dormant.clone()));
+    let kept: KeptValues = kept.collect();
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -334,7 +338,7 @@ fn complete_spec<'a>(
     };
     let lost = last.map(|it| restore_lost_fields(cluster, it, &mut spec)).unwrap_or_default();
     let is_restored = |path: &str| lost.iter().any(|it| path.starts_with(it.as_str()));
-    let kept = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
+    let (mut kept, dormant) = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
     let may_prune = lost.is_empty() || !has_backup_error(&cluster.spec);
     let is_changed = !lost.is_empty() || !kept.is_empty();
     let completed = is_changed.then(|| cluster_with_json_spec(cluster, spec.clone())).flatten();
@@ -347,8 +351,10 @@ fn complete_spec<'a>(
         generation: cluster.metadata.generation,
         lost: lost.into_iter().chain(kept.keys().cloned()).collect(),
         kept: Some(kept.keys().cloned().collect()),
+        dormant,
         spec,
     };
+    kept.extend(note.dormant.clone());
     let text = serde_json::to_string(&note).ok();
     Ok(LastValidSpec { why, note: text, cluster, may_prune, kept })
 }

@@ -154,6 +154,7 @@ fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
     assert_eq!(backup(&without(2), &since), json!(had.spec.backup), "edited since");
     let mut removed = json!(without(2).spec.backup);
     removed["encryption"] = json!({"recipients": [RECIPIENT]});
+    removed["store"] = json!(had.spec.backup)["store"].clone();
     assert_eq!(backup(&without(2), &before), removed, "removed by the user");
     assert_eq!(backup(&cluster(2, json!({"size": 3})), &since), Value::Null, "backups turned off");
     let no_schedule = cluster(2, json!({"size": 3, "backup": {"store": store}}));
@@ -425,5 +426,54 @@ fn kept_fields_do_not_count_as_pruned_after_a_rollback() {
     for set in [&set, &rewritten] {
         let valid = resolve_valid_spec(&omitting, Some(set)).expect("a spec");
         assert_eq!((&valid.why, &valid.cluster.spec), (&None, &spec));
+    }
+}
+
+/// Returns the spec in effect after the operator has recorded each of `specs` in turn.
+fn spec_after_edits(specs: &[&Value]) -> Value {
+    let mut set = None;
+    let mut in_effect = Value::Null;
+    for (generation, spec) in (1..).zip(specs) {
+        let edited = cluster(generation, Value::clone(spec));
+        set = Some(annotated_stateful_set(&edited, set.as_ref()));
+        let valid = resolve_valid_spec(&edited, set.as_ref()).expect("a spec");
+        assert_eq!(valid.why, None, "{spec}");
+        in_effect = json!(valid.cluster.spec);
+    }
+    in_effect
+}
+
+fn with_bucket(bucket: &str, mode: Option<&str>, key: Option<&str>) -> Value {
+    json!({"backup": {"store": {"s3": {
+        "bucket": bucket, "credentialsSecretRef": {"name": "c"},
+        "serverSideEncryption": mode, "kmsKeyId": key,
+    }}}})
+}
+
+#[test]
+fn backup_settings_return_with_an_omitted_backup_but_not_after_false() {
+    let (plain, omitted) = (with_bucket("b", None, None), json!({}));
+    let mut before = with_bucket("b", Some("aws:kms"), Some("alias/etcd"));
+    before["backup"]["encryption"] = json!({"recipients": [RECIPIENT]});
+    before["backup"]["keep"] = json!({"daily": 90});
+    assert_eq!(spec_after_edits(&[&before, &omitted]).get("backup"), None);
+    assert_eq!(
+        spec_after_edits(&[&before, &omitted, &omitted, &plain]),
+        spec_after_edits(&[&before])
+    );
+    let off = json!({"backup": false});
+    assert_eq!(spec_after_edits(&[&before, &omitted, &off, &plain]), spec_after_edits(&[&plain]));
+}
+
+#[test]
+fn s3_encryption_stays_unless_it_is_replaced_or_the_bucket_changes() {
+    let (dsse, key) = (Some("aws:kms:dsse"), Some("alias/etcd"));
+    let before = with_bucket("b", dsse, key);
+    for after in [(None, None), (dsse, None), (None, key)] {
+        let after = with_bucket("b", after.0, after.1);
+        assert_eq!(spec_after_edits(&[&before, &after]), spec_after_edits(&[&before]));
+    }
+    for after in [with_bucket("b", Some("AES256"), None), with_bucket("other", None, None)] {
+        assert_eq!(spec_after_edits(&[&before, &after]), spec_after_edits(&[&after]));
     }
 }
