@@ -1,9 +1,14 @@
 //! The spec fields whose default could harm a running cluster, so that omitting one keeps the value in effect.
 
 /// The comments say what the defaults would do. A parent precedes its fields.
-const KEPT_IF_OMITTED: [&str; 18] = [
+const KEPT_IF_OMITTED: [&str; 24] = [
     // Expose the data, or lock out the clients.
     "tls",
+    "tls.mode",
+    "tls.clientCertificates",
+    "tls.dnsNames",
+    "tls.issuerRef",
+    "tls.secretRef",
     "tls.trustJoinedCAForClients",
     "networkPolicy",
     "networkPolicy.clientsFrom",
@@ -17,6 +22,8 @@ const KEPT_IF_OMITTED: [&str; 18] = [
     // Replace the volumes, or put new members on other storage.
     "storage.size",
     "storage.storageClassName",
+    // Replace a member that the user wants to wait for.
+    "replaceMemberAfter",
     // Discard history or backups.
     "options.autoCompactionRetention",
     "options.autoCompactionMode",

@@ -10,7 +10,10 @@ use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    api::{EtcdCluster, TlsOptions, version::EtcdVersion},
+    api::{
+        DEFAULT_REPLACE_MEMBER_AFTER, EtcdCluster, TlsMode, TlsOptions, parse_replace_member_after,
+        version::EtcdVersion,
+    },
     k8s::spec_filter::is_within_spec_limits,
     resources::member_annotation::{PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation},
 };
@@ -62,6 +65,9 @@ pub(super) fn fill_omitted_fields(
     if find_field(spec, "clientService.spec.type").is_none_or(|it| it != "LoadBalancer") {
         values.remove("clientService.spec.loadBalancerSourceRanges");
     }
+    forget_replaced_tls_settings(cluster, &mut values);
+    // Unlike a long delay, a short one protects nothing.
+    values.retain(|path, value| path != "replaceMemberAfter" || is_longer_than_default(value));
     let mut dormant = KeptValues::new();
     if spec.contains_key("backup") {
         forget_replaced_s3_encryption(spec, &mut values);
@@ -80,6 +86,24 @@ pub(super) fn fill_omitted_fields(
         }
     }
     (kept, dormant)
+}
+
+/// Removes the fields of `tls` that no client depends on because TLS is or was off, and a replaced certificate source.
+fn forget_replaced_tls_settings(cluster: &EtcdCluster, values: &mut KeptValues) {
+    let tls = cluster.spec.tls.as_ref();
+    let is_off = tls.is_some_and(|it| it.mode == TlsMode::Disabled)
+        || values.get("tls.mode").is_some_and(|it| it == "Disabled");
+    let has_source = tls.is_some_and(|it| it.issuer_ref.is_some() || it.secret_ref.is_some());
+    values.retain(|path, _| match path.as_str() {
+        "tls.mode" | "tls.clientCertificates" | "tls.dnsNames" => !is_off,
+        "tls.issuerRef" | "tls.secretRef" => !is_off && !has_source,
+        _ => true,
+    });
+}
+
+fn is_longer_than_default(replace_member_after: &Value) -> bool {
+    let delay = replace_member_after.as_str().and_then(|it| parse_replace_member_after(it).ok());
+    delay.is_some_and(|delay| delay.is_none_or(|it| it > DEFAULT_REPLACE_MEMBER_AFTER))
 }
 
 /// Removes the S3 encryption settings that belong to another bucket, or that conflict with those in `spec`.
@@ -102,7 +126,8 @@ fn values_from_last_spec(
     last: &Map<String, Value>,
     kept: &[String],
 ) -> KeptValues {
-    let paths = cluster.spec.omitted.0.iter().copied().chain([COMPACTION_MODE, S3_BUCKET]);
+    let paths =
+        cluster.spec.omitted.0.iter().copied().chain([COMPACTION_MODE, S3_BUCKET, "tls.mode"]);
     let mut values: KeptValues =
         paths.filter_map(|path| Some((path.to_owned(), find_field(last, path)?.clone()))).collect();
     // A value that the user has just removed may never have taken effect.

@@ -12,10 +12,19 @@ use simulator::kubernetes::object::Meta;
 
 const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
-/// Makes `spec` ask for plaintext if it has no `tls`.
+/// Makes `spec` ask for plaintext if it has no `tls`, and for the default of each field of `tls` that is `null`.
 pub(crate) fn opt_out_of_default_tls(spec: &mut Value) {
     if spec.is_object() && spec["tls"].is_null() {
         spec["tls"] = json!(false);
+    }
+    for (name, value) in spec.get_mut("tls").and_then(Value::as_object_mut).into_iter().flatten() {
+        match name.as_str() {
+            "mode" if value.is_null() => *value = json!("Required"),
+            "clientCertificates" if value.is_null() => *value = json!(true),
+            "dnsNames" if value.is_null() => *value = json!([]),
+            "issuerRef" | "secretRef" if value.is_null() => *value = json!(false),
+            _ => {}
+        }
     }
 }
 
@@ -68,6 +77,13 @@ pub(super) fn with_effective_spec(cluster: &Value, stateful_set: &Value) -> Valu
         if has_parent && json_path::get(spec, path).is_none() {
             json_path::set(spec, path, value.clone());
         }
+    }
+    if let Some(tls) = spec.get_mut("tls").and_then(Value::as_object_mut) {
+        tls.retain(|name, value| match name.as_str() {
+            "dnsNames" => *value != json!([]),
+            "issuerRef" | "secretRef" => value.as_bool() != Some(false),
+            _ => true,
+        });
     }
     if spec["tls"] == false {
         json_path::remove(spec, "tls");

@@ -191,7 +191,7 @@ fn certificate_is_replaced_after_its_only_name_has_left_the_spec() {
         stage.until_ready(1).await;
         assert!(stage.is_user_certificate_active().await);
 
-        stage.edit(json!({"tls": {"secretRef": null, "dnsNames": null}})).await;
+        stage.edit(json!({"tls": {"secretRef": false, "dnsNames": []}})).await;
         sleep(std::time::Duration::from_secs(900)).await;
         assert!(!stage.is_user_certificate_active().await);
         stage.until_ready(1).await;

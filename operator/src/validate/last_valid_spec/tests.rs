@@ -267,7 +267,11 @@ fn nested_fields_pruned_by_an_old_crd_are_restored() {
         let set = annotated_stateful_set(&had, None);
         let (pruned, edited) = (cluster(1, old.clone()), cluster(2, old.clone()));
         assert_eq!(spec_for_backups(&pruned, Some(&set)).cluster.spec, had.spec, "{path}");
-        let expected = if path == "networkPolicy.clientsFrom" { &had } else { &edited };
+        let expected = if ["networkPolicy.clientsFrom", "tls.issuerRef"].contains(&path) {
+            &had
+        } else {
+            &edited
+        };
         assert_eq!(spec_for_backups(&edited, Some(&set)).cluster.spec, expected.spec, "{path}");
     }
 }
@@ -475,5 +479,32 @@ fn s3_encryption_stays_unless_it_is_replaced_or_the_bucket_changes() {
     }
     for after in [with_bucket("b", Some("AES256"), None), with_bucket("other", None, None)] {
         assert_eq!(spec_after_edits(&[&before, &after]), spec_after_edits(&[&after]));
+    }
+}
+
+#[test]
+fn the_tls_settings_that_clients_depend_on_stay_until_they_are_replaced() {
+    let before = json!({"tls": {
+        "mode": "Preferred", "clientCertificates": false, "dnsNames": ["etcd.example.org"],
+        "issuerRef": {"name": "issuer"},
+    }});
+    let bare = json!({"tls": {}});
+    assert_eq!(spec_after_edits(&[&before, &bare]), spec_after_edits(&[&before]));
+    let reset = json!({"tls": {
+        "mode": "Required", "clientCertificates": true, "dnsNames": [], "issuerRef": false,
+    }});
+    for between in [reset, json!({"tls": false})] {
+        assert_eq!(spec_after_edits(&[&before, &between, &bare]), spec_after_edits(&[&bare]));
+    }
+    let own = spec_after_edits(&[&before, &json!({"tls": {"secretRef": "own"}}), &bare]);
+    assert_eq!(own["tls"].get("issuerRef"), None);
+    assert_eq!(own["tls"]["secretRef"]["name"], "own");
+}
+
+#[test]
+fn an_omitted_replacement_delay_never_gets_shorter() {
+    for (delay, is_kept) in [("Never", true), ("2h", true), ("2m", false)] {
+        let spec = spec_after_edits(&[&json!({"replaceMemberAfter": delay}), &json!({})]);
+        assert_eq!(spec["replaceMemberAfter"].as_str(), is_kept.then_some(delay));
     }
 }
