@@ -8,6 +8,7 @@ pub(crate) mod verdict;
 
 use std::time::Duration;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use operator::{
     EtcdCluster,
     agent::MISSING_DECRYPTION_KEY_MESSAGE,
@@ -16,6 +17,7 @@ use operator::{
         restore_target::{RestoreTarget, missing_at_sign_hint},
     },
     k8s::lookup::find_by_name,
+    validate::is_decryption_key_missing,
 };
 
 use crate::{PluginError, PluginResult, Session, fail_with_message, map_kube_error};
@@ -59,6 +61,9 @@ pub async fn restore_with_timeout(
         Some(target) => prompt_for_point_in_time(&cluster, target)?,
         None => prompt_for_backup(session, &cluster, backup).await?,
     };
+    if backup.starts_with('@') {
+        check_decryption_key_configured(session, name, &cluster).await?;
+    }
     if cluster.is_paused() {
         let resume = session.format_plugin_command("resume", name);
         return fail_with_message(format!(
@@ -104,13 +109,20 @@ fn prompt_for_latest_revision(cluster: &EtcdCluster) -> PluginResult<String> {
             "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
         return fail_with_message(why);
     }
-    check_decryption_key_configured(cluster)?;
     Ok(" will be restored to the highest revision in the backup store".to_owned())
 }
 
-fn check_decryption_key_configured(cluster: &EtcdCluster) -> PluginResult<()> {
-    let options = cluster.spec.backup.as_ref();
-    if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
+async fn check_decryption_key_configured(
+    session: &Session,
+    name: &str,
+    cluster: &EtcdCluster,
+) -> PluginResult<()> {
+    if cluster.spec.backup.as_ref().is_none_or(|it| it.identity_secret_ref.is_some()) {
+        return Ok(());
+    }
+    // The StatefulSet records an omitted `encryption`. A user who may not read it gets the operator's rejection instead.
+    let set = find_by_name(&session.namespaced_api::<StatefulSet>(), name).await.ok().flatten();
+    if is_decryption_key_missing(cluster, set.as_ref()) {
         let why = format!(
             "the stored backup {MISSING_DECRYPTION_KEY_MESSAGE} spec.backup.identitySecretRef"
         );
@@ -137,7 +149,6 @@ fn prompt_for_point_in_time(cluster: &EtcdCluster, revision_or_time: &str) -> Pl
         };
         return fail_with_message(why);
     }
-    check_decryption_key_configured(cluster)?;
     Ok(match target {
         RestoreTarget::Revision(revision) => format!(" will be restored to revision {revision}"),
         RestoreTarget::Time(time) => format!(" will be restored to its state at {time}"),

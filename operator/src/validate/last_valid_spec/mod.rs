@@ -306,6 +306,14 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune }
 }
 
+/// Whether the settings in effect encrypt backups and name no key to decrypt them. `set` is the cluster's StatefulSet.
+#[must_use]
+pub fn is_decryption_key_missing(cluster: &EtcdCluster, set: Option<&StatefulSet>) -> bool {
+    let in_effect = spec_for_backups(cluster, set, |_| Vec::new(), &TenantPolicy::default());
+    let options = in_effect.cluster.spec.backup.as_ref();
+    options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none())
+}
+
 /// Returns a copy of `cluster` in which invalid store or pod template settings cannot reach a backup pod.
 ///
 /// Used if the spec is invalid and there is no last valid spec to fall back to, for example because the StatefulSet

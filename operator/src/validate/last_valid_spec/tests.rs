@@ -508,3 +508,14 @@ fn an_omitted_replacement_delay_never_gets_shorter() {
         assert_eq!(spec["replaceMemberAfter"].as_str(), is_kept.then_some(delay));
     }
 }
+
+#[test]
+fn kept_encryption_needs_a_decryption_key() {
+    let store = json!({"volume": {"claimName": "b"}});
+    let backup = json!({"store": store, "encryption": {"recipients": [RECIPIENT]}});
+    let encrypted = cluster(1, json!({"backup": backup}));
+    let set = annotated_stateful_set(&encrypted, None);
+    assert!(is_decryption_key_missing(&encrypted, None));
+    assert!(is_decryption_key_missing(&with_claim(2, "b"), Some(&set)));
+    assert!(!is_decryption_key_missing(&with_claim(2, "b"), None));
+}
