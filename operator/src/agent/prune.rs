@@ -20,6 +20,7 @@ use super::{
     },
     log::RevisionHistoryId,
     manifest::{MANIFEST_SUFFIX, manifest_path_for},
+    protocol::VoterComparison,
     times_of_backups_to_keep,
 };
 use crate::{api::Keep, error::error_chain_to_string};
@@ -116,13 +117,23 @@ async fn find_prunable_files(
     let listed: BTreeSet<&Path> = files.iter().map(|it| &it.location).collect();
     let complete: Vec<_> =
         backups.iter().filter(|it| listed.contains(&it.snapshot_path())).cloned().collect();
-    let kept = &kept_of(&backups) | &kept_of(&complete);
+    let mut kept = &kept_of(&backups) | &kept_of(&complete);
+    kept.extend(time_of_last_compared_backup(&complete, job));
     backups.retain(|it| !kept.contains(&it.manifest.time));
     backups.retain(|it| job.spare.as_ref() != Some(&it.manifest.name));
     // A backup that finishes after a later one must not report success for a snapshot that it has just deleted.
     backups.retain(|it| it.manifest.name != job.name);
     backups.sort_by_key(|it| it.manifest.time);
     Ok((backups, orphaned_snapshots(&files, job.time)))
+}
+
+/// Returns the time of the last backup that another voter confirmed, which unconfirmed ones must not displace. Backups
+/// of earlier releases have no comparison, and count as confirmed. Without other voters, none will ever be confirmed.
+fn time_of_last_compared_backup(backups: &[StoredBackup], job: &BackupJob) -> Option<Timestamp> {
+    let manifests = backups.iter().map(|it| &it.manifest);
+    let compared =
+        manifests.filter(|it| matches!(it.comparison, None | Some(VoterComparison::Same)));
+    compared.map(|it| it.time).max().filter(|_| !job.other_voters.is_empty())
 }
 
 /// Returns the times of the backups on either side of the start of the recovery window (the last `job.log_hours` hours).
@@ -268,6 +279,26 @@ mod tests {
             let hours_of_log = revision - kept.first().expect("a backup");
             assert!(hours_of_log >= (revision - 1).min(4), "the window is not covered: {kept:?}");
             assert!(hours_of_log <= 8 && kept.len() <= 3, "too much is kept: {kept:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_last_compared_backup_outlasts_later_ones_that_could_not_be_compared() {
+        let (store, rule) = (memory_store(), Keep { last: 1, daily: 0, weekly: 0 });
+        for (hour, result) in [(1, "Same"), (2, "Same"), (3, "Inconclusive"), (4, "Inconclusive")] {
+            let name = format!("b{hour}");
+            let mut manifest = manifest_json(&name, time_at_hour(hour), 10, TEST_HISTORY_ID);
+            manifest["scheduled"] = true.into();
+            manifest["comparison"] = result.into();
+            put_text_file(&store, &cluster_dir().join(format!("{name}.json")), manifest).await;
+            put_text_file(&store, &cluster_dir().join(format!("{name}.db")), "x").await;
+        }
+        for (voters, expected) in [("--compare-with v", "b1 b3"), ("", "b1 b2 b3")] {
+            let job: BackupJob =
+                parse_job(&format!("--name b4 --time 2026-12-20T04:00:00Z {voters}"));
+            let (expired, _) = find_prunable_files(&store, &job, &rule).await.expect("a listing");
+            let names: Vec<String> = expired.into_iter().map(|it| it.manifest.name).collect();
+            assert_eq!(names.join(" "), expected);
         }
     }
 }
