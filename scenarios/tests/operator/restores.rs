@@ -379,9 +379,12 @@ fn aborted_restore_of_a_corrupt_backup_keeps_the_original_data() {
         assert_eq!(stage.members().await, Some(3), "no member may be stopped");
         request_backup(&stage, "b").await;
         wait_for_backup(&stage, "b").await;
-        corrupt_backup(&stage, "b").await;
         stage.put(0, "later", "too").await;
         let id = restore_in_place(&stage, "b").await;
+        // Earlier damage would be found before the members stop.
+        let is_stopping = async || stage.status().await["restore"]["phase"] == "Restoring";
+        stage.until("stopping", is_stopping).await;
+        corrupt_backup(&stage, "b").await;
         let told = async || stage.condition("Degraded").await.2.contains("backup b is corrupt");
         stage.until("told", told).await;
         let never = json!({"annotations": {"etcd.etcd.io/restore": null}});
