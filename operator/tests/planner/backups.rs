@@ -65,6 +65,25 @@ fn scheduled_backup_is_created_once() {
 }
 
 #[test]
+fn a_failed_backup_after_a_restore_is_repeated_with_a_growing_delay() {
+    let ago = |hours| NOW - SignedDuration::from_hours(hours);
+    for (restored, failed, suffix) in
+        [(1, 1, ":"), (2, 2, "-2701150600:"), (8, 3, ":"), (8, 4, "-2701150400:"), (1, 9, ":")]
+    {
+        let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
+        let restore = serde_json::json!({"request": "1/b", "phase": "Completed", "requestedAt": ago(restored)});
+        observed.status.restore = Some(serde_json::from_value(restore).expect("a status"));
+        let backups = observed.backups.as_mut().expect("backups");
+        backups.latest.as_mut().expect("a backup").failing =
+            Some((ago(failed), "no bucket".into()));
+        let id = observed.status.cluster_id.as_ref().expect("an ID");
+        let expected = format!("create EtcdBackup demo-restored-{id:.8}{suffix}");
+        let tasks = planned_tasks(&desired, &observed);
+        assert!(tasks.iter().any(|it| it.starts_with(&expected)), "{expected} {tasks:?}");
+    }
+}
+
+#[test]
 fn upgrade_creates_its_pre_upgrade_backup() {
     let (desired, mut observed) = with_backups(HEALTHY_CLUSTER, 9, 9);
     let backups = observed.backups.as_mut().expect("backups");

@@ -5,7 +5,7 @@
 
 mod archiver;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{
     BackupReason, Plan, Task, Waiting, is_outside_maintenance_window,
@@ -51,7 +51,7 @@ pub(super) fn plan_backup_tasks(
         pre_restore_backup_task(desired, observed, plan),
         backups
             .filter(|_| !is_pinned)
-            .and_then(|it| post_restore_backup_task(desired, observed, it)),
+            .and_then(|it| post_restore_backup_task(desired, observed, it, now)),
         removal_backup::pre_removal_backup_task(desired, observed),
         // A pre-upgrade backup taken now would be stale by the time the upgrade may start.
         backups
@@ -128,12 +128,16 @@ fn pre_restore_backup_task(desired: &Desired, observed: &Observed, plan: &Plan) 
     }
 }
 
-/// Backs up the result of an in-place restore. Until then, the latest state in the store is the one that the user has
+/// The least time from the creation of a failed post-restore backup to the next one. A backup fails after an hour.
+const POST_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
+
+/// Backs up the result of an in-place restore. Until then, the store has only the data that the user has
 /// discarded. With continuous backup, the archiver asks for this backup itself.
 fn post_restore_backup_task(
     desired: &Desired,
     observed: &Observed,
     backups: &ObservedBackupState,
+    now: Timestamp,
 ) -> Option<Task> {
     let (restore, latest) = (observed.status.restore.as_ref()?, backups.latest.as_ref()?);
     let id = observed.status.cluster_id.as_ref()?;
@@ -142,7 +146,20 @@ fn post_restore_backup_task(
         && restore.request.is_some()
         && backups.options.continuous.is_none()
         && backups.usable_backup().is_none();
-    let exists = latest.begun.is_some() || latest.name.as_ref() == Some(&name);
+    let exists =
+        latest.begun.is_some() || latest.name.as_ref().is_some_and(|it| it.starts_with(&name));
+    // The delay doubles with each failure, so that a broken store does not pile up EtcdBackups.
+    let is_retry_due = |created: &Timestamp| {
+        let since_restore = restore.requested_at.as_ref().map(|it| created.duration_since(it.0));
+        let since_restore = since_restore.unwrap_or_default();
+        !since_restore.is_negative()
+            && observed.membership.is_quorum_confirmed()
+            && now.duration_since(*created) >= since_restore.max(POST_RESTORE_BACKUP_RETRY_DELAY)
+    };
+    let name = match latest.failing.as_ref().map(|it| it.0).filter(is_retry_due) {
+        Some(failed) => format!("{name}-{}", failed.strftime("%y%m%d%H%M")),
+        None => name,
+    };
     (is_due && !exists).then_some(Task::BackUp { name, why: BackupReason::Restored })
 }
 
