@@ -16,7 +16,7 @@ use kube::client::ClientBuilder;
 use operator::{
     Backend, LeaderElectionConfig, Metrics, Options,
     agent::{
-        AgentCommand, AgentContext, BackupJob, open_directory, production_http_client,
+        AgentCommand, AgentContext, BackupJob, STAGING_DIR, open_directory, production_http_client,
         proxy_variables, start_http_server,
     },
     backend::{SystemClock, TcpDial},
@@ -205,11 +205,27 @@ async fn run_agent(agent: &AgentCommand) -> ExitCode {
             _ => pending().boxed().shared(),
         },
     };
-    let (code, message) = match agent {
-        AgentCommand::Backup(job) => run_backup_in_private_directory(job, &context).await,
-        _ => agent.run_to_exit_status(&context).await,
-    };
+    let (code, message) = run_agent_with_private_files(agent, &context).await;
     report_agent_exit(code, &message)
+}
+
+async fn run_agent_with_private_files(
+    agent: &AgentCommand,
+    context: &AgentContext,
+) -> (u8, String) {
+    match agent {
+        AgentCommand::Backup(job) => return run_backup_in_private_directory(job, context).await,
+        // A restore pod's staging volume is private already, and its `etcdutl` may run as the etcd image's user.
+        AgentCommand::Fetch(job) if job.staging != STAGING_DIR => make_new_files_private(),
+        _ => {}
+    }
+    agent.run_to_exit_status(context).await
+}
+
+#[expect(unsafe_code, reason = "the standard library cannot set the umask")]
+fn make_new_files_private() {
+    // SAFETY: `umask` takes no pointer and cannot fail.
+    unsafe { libc::umask(0o077) };
 }
 
 /// The staged snapshot is unencrypted, so other users must not read it, and it must not outlast the agent.
@@ -411,7 +427,56 @@ async fn shutdown_signal() {
 
 #[cfg(test)]
 mod tests {
-    use super::operator_pod_namespace;
+    use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt, path::Path, sync::Mutex};
+
+    use object_store::memory::InMemory;
+    use operator::agent::STORE_MOUNT;
+
+    use super::*;
+
+    /// Runs the agent until it opens its staging directory, and creates a file there. Returns the permissions of the
+    /// directory and of the file.
+    async fn staging_permissions(command: &str, staging: &Path) -> (u32, u32) {
+        let common = r#"--cluster test/private/u --store {"volume":{"claimName":"c"}} --staging"#;
+        let line = format!("operator agent {command} {common}");
+        let cli =
+            Cli::try_parse_from(line.split(' ').chain(staging.to_str())).expect("valid flags");
+        let Command::Agent(agent) = cli.command else { panic!("not an agent") };
+        let seen = Arc::new(Mutex::new(None));
+        let recorded = Arc::clone(&seen);
+        let context = AgentContext {
+            etcd: Arc::new(TcpDial),
+            http: production_http_client(&BTreeMap::new()).expect("a client"),
+            folder: Arc::new(move |path| {
+                if path == STORE_MOUNT {
+                    return Ok(Arc::new(InMemory::new()) as Arc<dyn object_store::ObjectStore>);
+                }
+                let mode =
+                    |it: &Path| fs::metadata(it).expect("a file").permissions().mode() & 0o777;
+                let file = Path::new(path).join("snapshot.db");
+                fs::write(&file, "data").expect("a file");
+                *recorded.lock().expect("a lock") = Some((mode(Path::new(path)), mode(&file)));
+                Err(object_store::Error::Generic { store: "test", source: "stop here".into() })
+            }),
+            variables: BTreeMap::new(),
+            clock: Arc::new(SystemClock),
+            serve: Arc::new(start_http_server),
+            stop: pending().boxed().shared(),
+        };
+        let (_, message) = run_agent_with_private_files(&agent, &context).await;
+        seen.lock().expect("a lock").expect(&message)
+    }
+
+    /// This is one test, because `fetch` changes the umask of the whole process.
+    #[tokio::test]
+    async fn staged_snapshots_are_private_and_that_of_a_backup_is_deleted() {
+        let staging = tempfile::tempdir().expect("a folder");
+        let backup = "backup --member 127.0.0.1 --name b --time 2026-12-20T06:00:00Z";
+        assert_eq!(staging_permissions(backup, staging.path()).await.0, 0o700);
+        assert_eq!(fs::read_dir(staging.path()).expect("a folder").count(), 0);
+        let fetch = "fetch --version 3.6.0 --data-dir new";
+        assert_eq!(staging_permissions(fetch, staging.path()).await.1, 0o600);
+    }
 
     #[test]
     fn own_pod_is_not_looked_up_in_the_namespace_of_the_lease() {

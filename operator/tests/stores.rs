@@ -343,8 +343,7 @@ fn check_round_trip(store: &TestStore, etcd: u16, folder: &Path) {
     let second = backup("second", "2026-12-20T12:00:00Z");
     assert_eq!(second["pruned"], json!(["first"]));
     let snapshot = folder.join("staging/snapshot.db");
-    let made = fs::read(&snapshot).expect("a snapshot");
-    fs::remove_file(&snapshot).expect("a snapshot");
+    assert_eq!(fs::read_dir(folder.join("staging")).expect("a folder").count(), 0);
     let fetch = |name: &str| {
         let volume = folder.join("volume");
         for (dir, file) in [("old", "log"), ("other", "log")] {
@@ -370,7 +369,11 @@ fn check_round_trip(store: &TestStore, etcd: u16, folder: &Path) {
     assert_eq!(parse_agent_result(&fetch("latest"))["backup"], second["backup"]);
     let is_left = |dir: &str| folder.join("volume").join(dir).join("log").exists();
     assert_eq!((is_left("old"), is_left("other")), (false, true));
-    assert_eq!(fs::read(&snapshot).expect("a snapshot"), made);
+    let fetched = fs::read(&snapshot).expect("a snapshot");
+    let digest = ring::digest::digest(&ring::digest::SHA256, &fetched[..fetched.len() - 32]);
+    assert!(fetched.ends_with(digest.as_ref()));
+    let sha256: String = digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(second["backup"]["sha256"], sha256);
     let gone = fetch("first");
     let told =
         String::from_utf8_lossy(&gone.stdout).into_owned() + &String::from_utf8_lossy(&gone.stderr);
