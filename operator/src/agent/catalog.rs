@@ -148,6 +148,10 @@ impl ClusterBackupFiles {
         self.modified.contains_key(&backup.snapshot_path())
     }
 
+    pub(super) fn paths(&self) -> impl Iterator<Item = &Path> {
+        self.modified.keys()
+    }
+
     pub(super) fn was_uploaded_after(&self, backup: &StoredBackup, other: &StoredBackup) -> bool {
         self.modified.get(&backup.file) > self.modified.get(&other.file)
     }

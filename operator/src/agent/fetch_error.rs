@@ -79,6 +79,13 @@ pub(crate) enum BackupFetchError {
          name or a revision instead"
     )]
     AmbiguousLatest { newest: String, highest: String },
+    /// The latest state in the store, which has this revision, is from before an in-place restore.
+    #[error(
+        "an in-place restore was started after the latest state in the store, and no backup was \
+         taken since, so that state may have been discarded. Restore a backup by name. If that \
+         restore was cancelled, or you want the data from before it, restore revision {0}"
+    )]
+    Discarded(i64),
     #[error("failed to read change log file {0}")]
     Log(String, #[source] ChangeLogReadError),
     /// The backup was taken by a newer minor version of etcd than the one that would restore it.

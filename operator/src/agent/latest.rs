@@ -14,6 +14,7 @@ use super::{
     },
     fetch_error::{BackupFetchError, LatestStateNotRestorableError},
     log::RevisionHistoryId,
+    restore_marker::RestoreMarker,
     selection::{
         BackupAndLogToRestore, log_files_for_backup, select_backup_and_following_log_files,
     },
@@ -27,9 +28,13 @@ pub(super) async fn find_latest_state(
     is_readable: impl Fn(&StoredBackup) -> bool,
 ) -> Result<Option<BackupAndLogToRestore>, BackupFetchError> {
     let backups = read_backups(store, files).await?;
-    Ok((!backups.is_empty())
-        .then(|| select_latest_state(backups, files, is_readable))
-        .transpose()?)
+    if backups.is_empty() {
+        return Ok(None);
+    }
+    let found = select_latest_state(backups, files, is_readable)?;
+    let mut markers = files.paths().filter_map(RestoreMarker::parse_path);
+    let is_discarded = markers.any(|it| it.has_discarded(&found));
+    Ok(Some(BackupAndLogToRestore { is_discarded, ..found }))
 }
 
 /// Returns the highest revision that can be restored from the backup store for `job.cluster`.

@@ -31,6 +31,8 @@ pub(super) struct BackupAndLogToRestore {
     pub(super) time: Option<Timestamp>,
     /// Names of backups that were closer to the restore target but were skipped because their snapshot file is missing.
     pub(super) skipped: Vec<String>,
+    /// Whether this was selected as the latest state, although an in-place restore was started after it.
+    pub(super) is_discarded: bool,
 }
 
 impl BackupAndLogToRestore {
@@ -75,7 +77,15 @@ impl BackupAndLogToRestore {
 impl From<StoredBackup> for BackupAndLogToRestore {
     fn from(stored: StoredBackup) -> Self {
         let time = Some(stored.manifest.time);
-        Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
+        Self {
+            stored,
+            log: Vec::new(),
+            to: None,
+            compact: None,
+            time,
+            skipped: Vec::new(),
+            is_discarded: false,
+        }
     }
 }
 
