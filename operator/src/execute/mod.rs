@@ -134,7 +134,7 @@ impl Executor<'_> {
                 self.trigger_kubelet_pod_sync(name, pod(ordinal, uid)).await?
             }
             Action::KeepVolume { ordinal, uid, volume } => {
-                self.retain_volume(*ordinal, claim(ordinal, uid), volume).await?
+                self.retain_volume(*ordinal, claim(ordinal, uid), volume, observed).await?
             }
             Action::RecreateStatefulSet { uid } => {
                 let version = observed.stateful_set.as_ref().map(|it| &it.revision);

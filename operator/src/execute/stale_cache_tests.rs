@@ -168,3 +168,22 @@ async fn a_changed_request_annotation_stops_changes_but_not_status_writes() {
         assert_eq!(answers, (Some(is_current), Some(true)), "{key}");
     }
 }
+
+#[tokio::test]
+async fn the_volume_of_a_deleted_pvc_is_not_retained_while_the_cluster_is_being_deleted() {
+    let mut observed = observed_voters(1);
+    observed.claims.entry(0).or_default().terminating = true;
+    let respond = |request: String| {
+        assert!(request.starts_with("GET "), "{request}");
+        let mut cluster = cluster_json();
+        cluster["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+        cluster
+    };
+    let retain = async |executor: &Executor<'_>| {
+        let claim = &observed.claims[&0];
+        let seen = super::ObservedVersion::new(&claim.uid, Some(&claim.revision));
+        executor.retain_volume(0, seen, "pv", &observed).await
+    };
+    let result = with_executor(respond, retain).await.expect("the API server answers");
+    assert!(matches!(result, Err(ActionDeferralReason::Stale(_))));
+}

@@ -78,13 +78,31 @@ impl Executor<'_> {
         ordinal: u32,
         seen: ObservedVersion<'_>,
         volume: &str,
+        observed: &Observed,
     ) -> ExecutionStepResult {
+        if observed.claims.get(&ordinal).is_some_and(|it| it.terminating)
+            && self.is_cluster_or_namespace_deleted().await?
+        {
+            return Ok(Err(ActionDeferralReason::Stale("the EtcdCluster")));
+        }
         let how = match self.set_reclaim_policy_to_retain(volume).await? {
             true => stateful_set::RETAIN_PV_ANNOTATION_VALUE,
             false => stateful_set::RETAIN_PVC_ANNOTATION_VALUE,
         };
         let change = stateful_set::patch_to_mark_data_retained(seen.uid, seen.version, how);
         self.patch_member_pvc(ordinal, change).await
+    }
+
+    /// Both deletions also delete PVCs, which the operator may see first. No status would list a volume retained then.
+    async fn is_cluster_or_namespace_deleted(&self) -> Result<bool, WriteFailed> {
+        let live = self.read_live_cluster().await?;
+        if live.is_none_or(|it| it.metadata.deletion_timestamp.is_some()) {
+            return Ok(true);
+        }
+        // The operator may not read namespaces, but a terminating one rejects every new object.
+        let probe = stateful_set::stateful_set(self.desired, 0, &self.desired.storage_size);
+        let created = self.dry_run_create::<StatefulSet>(&probe).await;
+        Ok(matches!(created, Err(kube::Error::Api(it)) if it.message.contains("being terminated")))
     }
 
     /// Returns `false` if the PV is gone, or the operator lacks permission to change it.

@@ -410,7 +410,8 @@ fn scaling_to_zero_retains_the_volume_of_a_removed_member_if_no_voter_responds()
             && plan.replicas.is_none()
     };
     assert!(retains(0, "down"));
-    assert!(!retains(3, "down"));
+    assert!(retains(3, "down"), "a drain could delete the pod");
+    assert!(!retains(3, "alone"));
     assert!(!retains(0, "alone"));
 }
 
@@ -517,4 +518,30 @@ fn a_voter_that_never_answered_is_replaced_when_its_node_is_deleted() {
     observed.status.members[2].volume = None;
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::RemoveMember { ordinal: 2, .. })), "{action:?}");
+}
+
+#[test]
+fn the_last_copy_on_a_deleted_pvc_is_retained_before_a_drain_can_release_it() {
+    let retains = |desired: &Desired, observed: &Observed| {
+        matches!(plan(desired, observed, NOW).action, Some(Action::KeepVolume { ordinal: 0, .. }))
+    };
+    let deleted = |sketch: &str| {
+        let (desired, mut observed) = read(sketch);
+        let claim = observed.claims.get_mut(&0).expect("a PVC");
+        (claim.terminating, claim.data_of) = (true, "c/10/u/3.5.21".parse().ok());
+        (desired, observed)
+    };
+    let (desired, observed) = deleted(THREE_MEMBERS);
+    assert!(!retains(&desired, &observed), "other voters have the data");
+
+    let (mut desired, mut observed) = deleted("want 1 on 3.5.21 bootstrapped\n demo-0 leader");
+    assert!(retains(&desired, &observed));
+    desired.deleting = true;
+    assert!(!retains(&desired, &observed));
+    desired.deleting = false;
+
+    let claim = observed.claims.get_mut(&0).expect("a PVC");
+    (claim.kept, claim.volume) = (Some(DroppedMemberDataRetention::Volume), Some("pv".into()));
+    assert_eq!(audited_action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
+    assert_eq!(planned_status(&desired, &observed).kept_volumes, ["pv"]);
 }

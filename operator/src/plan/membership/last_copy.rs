@@ -10,8 +10,8 @@ use crate::{
     validate::Desired,
 };
 
-/// Returns `plan` unchanged, unless it deletes a pod whose Terminating PVC holds the last durable copy of the data. In
-/// that case, returns a plan that marks the volume as retained instead. A later reconcile deletes the pod.
+/// Returns `plan` unchanged, unless a Terminating PVC may hold the last durable copy of the data, and `plan` or a drain
+/// could delete its pod. In that case, returns a plan that retains the volume instead. A later reconcile continues.
 pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
     plan: Plan,
     desired: &Desired,
@@ -27,12 +27,28 @@ pub(in crate::plan) fn retain_last_copy_before_pod_deletion(
             && (is_terminating_pvc_with_data(observed, claim)
                 || may_be_unannotated_pvc_of_removed_member(desired, observed, **ordinal, claim))
     });
+    let released = released.or_else(|| find_pvc_that_a_drain_would_release(&plan, observed));
     match released.filter(|_| !has_voter_with_durable_data(observed)) {
         Some((ordinal, claim)) => {
             Plan { action: Some(recover::retain_volume(*ordinal, claim)), replicas: None, ..plan }
         }
         None => plan,
     }
+}
+
+/// A PVC whose pod is already terminating does not count. It can disappear before the operator has annotated it, and
+/// `status.keptVolumes` would then never list its volume.
+fn find_pvc_that_a_drain_would_release<'a>(
+    plan: &Plan,
+    observed: &'a Observed,
+) -> Option<(&'a u32, &'a ClaimView)> {
+    if plan.restoring.is_some() || matches!(plan.action, Some(Action::KeepVolume { .. })) {
+        return None;
+    }
+    observed.claims.iter().find(|(ordinal, claim)| {
+        is_terminating_pvc_with_data(observed, claim)
+            && observed.pods.get(*ordinal).is_some_and(|pod| !pod.terminating)
+    })
 }
 
 /// Returns the ordinal of a voter with a durable copy of the data, if deleting the pod at `ordinal` would release a
