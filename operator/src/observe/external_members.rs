@@ -160,7 +160,7 @@ async fn fetch_status(
     answer
 }
 
-/// Queries all members of a cluster that is to be joined.
+/// Lists the members of a cluster that is to be joined. Dials only `endpoints`, so `says` stays empty.
 ///
 /// # Errors
 /// Returns a message for the user if the endpoints belong to different clusters, or none reaches a member with quorum.
@@ -189,7 +189,7 @@ pub(super) async fn observe_join_target(
             return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
         let may_be_tls = answer.as_ref().is_err_and(|it| !it.is_login_failure());
-        match query_cluster_to_join(url, answer, &endpoints, dial, connections).await {
+        match query_cluster_to_join(url, answer, dial, connections).await {
             Ok(found) => return Ok(found),
             Err(error) if may_be_tls && url.trim().starts_with("https://") => {
                 why = format!("{url}: {error}. {TLS_ENDPOINT_ADVICE}");
@@ -206,7 +206,6 @@ const TLS_ENDPOINT_ADVICE: &str = "For TLS, spec.bootstrap.join.secretRef must n
 async fn query_cluster_to_join(
     url: &str,
     answer: &Result<MemberStatusResponse, StatusRequestError>,
-    endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Result<JoinTargetCluster, String> {
@@ -216,12 +215,22 @@ async fn query_cluster_to_join(
         client.linearizable_member_list().await.map_err(|failed| error_chain_to_string(&failed))?;
     let authenticates =
         client.is_auth_enabled().await.map_err(|failed| error_chain_to_string(&failed))?;
-    let says = members
+    let (says, access) = (BTreeMap::new(), JoinTargetAuthAndTlsFindings::default());
+    Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates, access })
+}
+
+/// Queries `members` by ID. This logs in at their advertised client URLs, so the join must already be permitted.
+pub(super) async fn fetch_details_of_members(
+    members: &[Member],
+    endpoints: &[String],
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> BTreeMap<u64, Result<MemberOfClusterToJoin, String>> {
+    let endpoints: &BTreeSet<String> = &endpoints.iter().cloned().collect();
+    let details = members
         .iter()
         .map(async |it| (it.id, fetch_member_details(it, endpoints, dial, connections).await));
-    let says = join_all(says).await.into_iter().collect();
-    let access = JoinTargetAuthAndTlsFindings::default();
-    Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates, access })
+    join_all(details).await.into_iter().collect()
 }
 
 /// Fetches a member's status and quota, trying its advertised client URLs and then the join endpoints.

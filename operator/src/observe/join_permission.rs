@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use kube::{Api, Client, ResourceExt};
 
 use super::{
-    ConnectionPool, Membership, Observed, connections::parse_endpoint, join_access,
-    observe_etcd_members,
+    ConnectionPool, Membership, Observed, connections::parse_endpoint,
+    external_members::fetch_details_of_members, join_access, observe_etcd_members,
 };
 use crate::{
     api::{EtcdCluster, TenantPolicy},
@@ -61,6 +61,12 @@ enum JoinDenied {
          (--allowed-join-targets)"
     )]
     PeerNotAllowed,
+    #[error(
+        "an existing member's client URL is not an allowed join target. Ask the operator's \
+         administrator to add the hosts from `etcdctl member list` to allowedJoinTargets \
+         (--allowed-join-targets), or change the member's --advertise-client-urls"
+    )]
+    ClientUrlNotAllowed,
 }
 
 /// Observes the members like [`observe_etcd_members`], and blocks a join that is not permitted.
@@ -98,11 +104,13 @@ pub(crate) async fn observe_members_and_authorize_join(
     }
     if let Some(host) = &mut observed.external_members.host {
         if let Ok(target) = &host.found
-            && let Err(why) = check.check_may_join_members(&target.members).await
+            && let Err(why) = check.check_may_start_join(&target.members, connections).await
         {
             host.found = Err(why.to_string());
         }
         if let Ok(target) = &mut host.found {
+            target.says =
+                fetch_details_of_members(&target.members, &host.endpoints, dial, connections).await;
             match join_access::check_join_target_access(target, &host.endpoints, dial, connections)
                 .await
             {
@@ -192,6 +200,31 @@ impl JoinPermissionChecker<'_> {
     fn can_consent_allow(&self, host: &str) -> bool {
         let labels: Vec<&str> = self.strip_cluster_domain(host).split('.').collect();
         !self.policy.restricted && matches!(labels[..], [_, _, "svc"] | [_, _, _, "svc"])
+    }
+
+    /// Checks the members' peer URLs, and the client URLs at which the operator would log in. A client URL on a peer's
+    /// host needs no further approval, and any other one counts as an endpoint.
+    async fn check_may_start_join(
+        &self,
+        members: &[Member],
+        connections: &ConnectionPool,
+    ) -> Result<(), JoinDenied> {
+        self.check_may_join_members(members).await?;
+        let peer_hosts: Vec<String> =
+            members.iter().flat_map(|it| &it.peer_urls).filter_map(|url| host_of(url)).collect();
+        let client_urls: Vec<&String> = members.iter().flat_map(|it| &it.client_urls).collect();
+        for url in client_urls {
+            // A URL without a valid host is never dialled.
+            if host_of(url).is_some_and(|host| !peer_hosts.contains(&host)) {
+                match self.check_endpoint_permitted(url, connections).await {
+                    Err(JoinDenied::EndpointNotAllowed { .. }) => {
+                        return Err(JoinDenied::ClientUrlNotAllowed);
+                    }
+                    checked => checked?,
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn check_may_join_members(&self, members: &[Member]) -> Result<(), JoinDenied> {
@@ -319,6 +352,39 @@ mod tests {
         assert_eq!(owner, Some((identity.namespace, identity.name)));
         for host in ["10.0.0.1", "etcd-0.etcd-headless.shop.svc", "a-0.a.b%2f.svc", "a-0.a.b"] {
             assert_eq!(cluster_for_member_hostname(host), None, "{host}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_join_starts_only_if_the_advertised_client_urls_are_allowed() {
+        let no_api_server = tower::service_fn(|_: http::Request<kube::client::Body>| {
+            let refused = std::io::Error::other("these hosts need no consent");
+            std::future::ready(Err::<http::Response<kube::client::Body>, _>(refused))
+        });
+        let (kube, identity) = (Client::new(no_api_server, "n"), ClusterIdentity::example());
+        let allowed_join_targets = ["192.0.2.1".to_owned(), "192.0.2.2".to_owned()].into();
+        let policy = TenantPolicy { allowed_join_targets, ..TenantPolicy::default() };
+        let check = JoinPermissionChecker {
+            kube: &kube,
+            policy: &policy,
+            identity: &identity,
+            endpoints: Vec::new(),
+        };
+        for (host, expected) in [
+            ("192.0.2.1".to_owned(), Ok(())),
+            ("192.0.2.2".to_owned(), Ok(())),
+            (format!("old.{}.svc", identity.namespace), Ok(())),
+            ("192.0.2.3".to_owned(), Err(JoinDenied::ClientUrlNotAllowed)),
+        ] {
+            let members = [Member {
+                id: 1,
+                name: "old".to_owned(),
+                peer_urls: vec!["http://192.0.2.1:2380".to_owned()],
+                client_urls: vec![format!("http://{host}:2379")],
+                learner: false,
+            }];
+            let checked = check.check_may_start_join(&members, &ConnectionPool::default()).await;
+            assert_eq!(checked, expected, "{host}");
         }
     }
 }
