@@ -358,3 +358,20 @@ fn values_missing_from_schema(values: &Value, schema: &Value, path: &Path) -> Ve
     });
     fields.collect()
 }
+
+#[test]
+fn a_network_policy_restricts_the_metrics_port() {
+    let mut installs = vec![parse_objects(&read_config_file("operator/operator.yaml"))];
+    let render = |helm: &String| render_chart(helm, &json!({})).expect("it renders");
+    installs.extend(helm_binaries().iter().map(render));
+    for objects in installs {
+        let policy = &objects["NetworkPolicy/etcd-operator"]["spec"];
+        let pod = &objects["Deployment/etcd-operator"]["spec"]["template"];
+        let selector = policy["podSelector"]["matchLabels"].as_object().expect("labels");
+        assert!(selector.iter().all(|(key, value)| pod["metadata"]["labels"][key] == *value));
+        let port = &pod["spec"]["containers"][0]["ports"][0]["name"];
+        let monitoring = json!({"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}});
+        let from = json!([{"podSelector": {}}, {"namespaceSelector": monitoring}]);
+        assert_eq!(policy["ingress"], json!([{"ports": [{"port": port}], "from": from}]));
+    }
+}

@@ -290,4 +290,18 @@ mod tests {
             assert!(!names_cluster_or_its_pod_or_pvc(other, "demo"), "{other}");
         }
     }
+
+    #[test]
+    fn a_cluster_that_no_shard_manages_gets_a_warning() {
+        let note = |lease: &str| {
+            let cluster = json!({
+                "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+                "metadata": {"name": "demo", "generation": 3},
+                "status": {"observedGeneration": 3, "shardLease": lease},
+            });
+            format_outdated_status_note(&serde_json::from_value(cluster).unwrap())
+        };
+        assert!(note("none").unwrap().starts_with("Warning: no shard manages this cluster"));
+        assert_eq!(note("shard-a"), None);
+    }
 }

@@ -220,4 +220,15 @@ mod tests {
         assert!(!memory.was_recently_applied(&demo, "Service demo"));
         assert!(!memory.is_resource_version_stale(&demo, "Pod demo-0", "7"));
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_object_that_a_webhook_rewrites_is_applied_again_only_after_a_change() {
+        let ((memory, demo), set) = (demo_memory(), "StatefulSet demo");
+        let (desired, edited) = (json!({"image": "etcd:1"}), json!({"image": "etcd:2"}));
+        memory.record_rewritten_object(&demo, set.to_owned(), &desired, "7".to_owned());
+        tokio::time::advance(RECENT_WRITE_TTL * 100).await;
+        assert!(memory.is_already_applied(&demo, set, &desired, Some("7")));
+        assert!(!memory.is_already_applied(&demo, set, &edited, Some("7")));
+        assert!(!memory.is_already_applied(&demo, set, &desired, Some("8")));
+    }
 }

@@ -239,3 +239,14 @@ fn members_that_had_a_leader_a_moment_ago_are_not_restarted_as_isolated() {
         demo-1 voter withdrawn 15s\n demo-2 voter alone withdrawn 15s";
     assert!(!restarts(read(slow)));
 }
+
+#[test]
+fn explain_says_when_no_shard_manages_the_cluster() {
+    for (lease, is_reported) in [("none", true), ("shard-a", false)] {
+        let (desired, mut observed) = running(THREE);
+        observed.status.shard_lease = Some(lease.to_owned());
+        let plan = plan(&desired, &observed, NOW);
+        let text = Explanation::from_plan(&desired, &observed, &plan).to_string();
+        assert_eq!(text.contains("no shard manages"), is_reported, "{text}");
+    }
+}
