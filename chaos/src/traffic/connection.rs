@@ -1,4 +1,7 @@
-//! A client's etcd connection, with a timeout on every request. It reconnects after any failure.
+//! A client's etcd connection, with a timeout on every request.
+//!
+//! A persistent connection behaves like etcd's clients: it stays with its member until the transport fails or the
+//! dialer's keepalive expires. The harness's own checks reconnect after any failure, to find a member that answers.
 
 use std::time::Duration;
 
@@ -18,13 +21,19 @@ pub struct Connection {
     client: Option<Client>,
     /// The [`Connector::generation`] in which `client` was opened.
     generation: u64,
+    is_persistent: bool,
 }
 
 impl Connection {
     /// Creates an unopened connection for client number `owner`.
     #[must_use]
     pub fn new(owner: u32) -> Self {
-        Self { owner, client: None, generation: 0 }
+        Self { owner, client: None, generation: 0, is_persistent: false }
+    }
+
+    /// Like [`Self::new`], but the connection outlasts timeouts and etcd's errors.
+    pub(super) fn persistent(owner: u32) -> Self {
+        Self { is_persistent: true, ..Self::new(owner) }
     }
 
     /// Opens the connection if there is none.
@@ -48,8 +57,8 @@ impl Connection {
     /// Sends one request, connecting first if necessary.
     ///
     /// # Errors
-    /// Fails if connecting fails, the request times out, or etcd returns an error. The connection is then dropped. The
-    /// request may still have taken effect.
+    /// Fails if connecting fails, the request times out, or etcd returns an error. The request may
+    /// still have taken effect.
     pub async fn send_request<T>(
         &mut self,
         connector: &dyn Connector,
@@ -60,12 +69,38 @@ impl Connection {
             return Err(request_timeout_error("the connection did not open"));
         };
         let answer = timeout(REQUEST_TIMEOUT, request(&mut client)).await;
-        let answer = answer.map_err(|_| request_timeout_error("no response arrived"))??;
-        self.client = Some(client);
-        Ok(answer)
+        let is_persistent = self.is_persistent && !connector.has_fallback_endpoint();
+        let is_kept = match &answer {
+            Ok(Ok(_)) => true,
+            Ok(Err(Error::GRpcStatus(status))) => {
+                is_persistent && can_keep_connection_after(status.message())
+            }
+            Ok(Err(_)) => false,
+            Err(_) => is_persistent,
+        };
+        self.client = is_kept.then_some(client);
+        answer.map_err(|_| request_timeout_error("no response arrived"))?
     }
+}
+
+/// Whether `message` is an error from etcd itself that needs no new login. These clients log in only when they connect.
+fn can_keep_connection_after(message: &str) -> bool {
+    let needs_login = ["auth", "user name", "permission"].iter().any(|it| message.contains(*it));
+    message.starts_with("etcdserver: ") && !needs_login
 }
 
 fn request_timeout_error(failure_text: &str) -> Error {
     Error::EndpointError(format!("{failure_text} within {} s", REQUEST_TIMEOUT.as_secs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::can_keep_connection_after;
+
+    #[test]
+    fn only_a_failed_transport_or_login_ends_a_persistent_connection() {
+        assert!(can_keep_connection_after("etcdserver: leader changed"));
+        assert!(!can_keep_connection_after("etcdserver: invalid auth token"));
+        assert!(!can_keep_connection_after("transport error"));
+    }
 }

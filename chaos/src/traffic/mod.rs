@@ -48,6 +48,12 @@ pub trait Connector: Send + Sync {
     fn generation(&self) -> u64 {
         0
     }
+
+    /// Whether a new connection may go to a second endpoint. Clients then reconnect after any failure, which stands for
+    /// the retry of etcd's clients on their next endpoint.
+    fn has_fallback_endpoint(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -164,7 +170,7 @@ impl Traffic {
         };
         let started = Instant::now();
         let contenders = (0..SHARED_KEY_CLIENT_COUNT).map(|index| ContendingTrafficClient {
-            connection: Connection::new(2 * rates.clients_per_operation_type() + index),
+            connection: Connection::persistent(2 * rates.clients_per_operation_type() + index),
             mix: RequestGenerator::new(index, rates.history),
             started,
             interval,
@@ -243,7 +249,8 @@ struct TrafficClient {
 impl TrafficClient {
     async fn run(mut self) {
         let reader = self.role == RequestKind::Read;
-        let mut connection = Connection::new(self.index + if reader { self.clients } else { 0 });
+        let mut connection =
+            Connection::persistent(self.index + if reader { self.clients } else { 0 });
         let mut next = Instant::now() + self.period * self.index / self.clients;
         for turn in 0.. {
             tokio::select! {

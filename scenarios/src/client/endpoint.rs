@@ -151,6 +151,10 @@ impl Connector for EtcdEndpointConnector {
             (None, None) => Box::pin(async { Err(NO_ENDPOINT_ERROR.to_owned()) }),
         }
     }
+
+    fn has_fallback_endpoint(&self) -> bool {
+        self.has_external_endpoint()
+    }
 }
 
 /// Connects to etcd and tries one read. Returns the client if both succeed within `ENDPOINT_PROBE_TIMEOUT`.

@@ -113,6 +113,10 @@ impl Connector for MemberConnections {
     fn generation(&self) -> u64 {
         self.state.lock().generation
     }
+
+    fn has_fallback_endpoint(&self) -> bool {
+        self.endpoint.has_fallback_endpoint()
+    }
 }
 
 struct OneMember {

@@ -1,6 +1,8 @@
 //! Builds real Kubernetes and etcd clients (`kube` and `etcd-client`) that connect over the simulated cluster's
 //! network.
 
+use std::time::Duration;
+
 use etcd_client::{Channel, Client, Error};
 use http::{HeaderValue, Request, Response, header::USER_AGENT};
 use hyper_util::{
@@ -104,6 +106,21 @@ pub(super) async fn dial_etcd(
     let channel =
         member_endpoint(host, port, tls.is_some())?.connect_with_connector(connector).await?;
     build_etcd_client(channel, counter, hook).await
+}
+
+/// Like [`dial_etcd`], but with the keepalive that `docs/operator/connect.md` gives to applications.
+pub(super) async fn dial_etcd_as_application(
+    connector: Connector,
+    host: &str,
+    port: u16,
+    counter: &CallCounter,
+    tls: Option<&TlsClient>,
+) -> Result<Client, Error> {
+    let connector = connector.with_timeout(CONNECT_TIMEOUT).with_tls(tls.cloned());
+    let endpoint = member_endpoint(host, port, tls.is_some())?
+        .http2_keep_alive_interval(Duration::from_secs(10))
+        .keep_alive_timeout(Duration::from_secs(3));
+    build_etcd_client(endpoint.connect_with_connector(connector).await?, counter, None).await
 }
 
 /// Creates an etcd client on `channel` whose calls are counted and intercepted.

@@ -322,7 +322,7 @@ impl World {
         counter: &CallCounter,
         tls: Option<&TlsClient>,
     ) -> Result<etcd_client::Client, etcd_client::Error> {
-        clients::dial_etcd(self.connector(from), host, port, counter, None, tls).await
+        clients::dial_etcd_as_application(self.connector(from), host, port, counter, tls).await
     }
 }
 

@@ -42,12 +42,17 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct ConnectionTimeouts {
     /// Timeout for opening a connection. It is needed because a pod on a lost node never responds.
     pub(crate) connect: Duration,
-    /// The interval between HTTP/2 keep-alive pings, and the timeout for their replies.
+    /// The interval between HTTP/2 keep-alive pings. etcd closes a connection whose pings are less than 5 s apart.
     pub(crate) keep_alive: Duration,
+    pub(crate) keep_alive_reply: Duration,
 }
 
-const CLIENT_TIMEOUTS: ConnectionTimeouts =
-    ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: Duration::from_secs(3) };
+/// The keepalive is that of `docs/operator/connect.md`.
+const CLIENT_TIMEOUTS: ConnectionTimeouts = ConnectionTimeouts {
+    connect: CONNECT_TIMEOUT,
+    keep_alive: Duration::from_secs(10),
+    keep_alive_reply: Duration::from_secs(3),
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PodAccessMode {
@@ -167,7 +172,7 @@ impl PodDialer {
             .map_err(|error| format_error_chain(&error))?
             .connect_timeout(timeouts.connect)
             .http2_keep_alive_interval(timeouts.keep_alive)
-            .keep_alive_timeout(timeouts.keep_alive);
+            .keep_alive_timeout(timeouts.keep_alive_reply);
         let opened = match tls {
             None => opening.connect().await,
             Some(tls) => opening.connect_with_connector(tls.connector(at)).await,

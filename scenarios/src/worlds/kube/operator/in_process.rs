@@ -30,8 +30,11 @@ use crate::worlds::{
 };
 
 /// The same connection timeouts that the operator uses in production.
-const OPERATOR_TIMEOUTS: ConnectionTimeouts =
-    ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE_INTERVAL };
+const OPERATOR_TIMEOUTS: ConnectionTimeouts = ConnectionTimeouts {
+    connect: CONNECT_TIMEOUT,
+    keep_alive: KEEP_ALIVE_INTERVAL,
+    keep_alive_reply: KEEP_ALIVE_INTERVAL,
+};
 
 pub(crate) struct InProcessOperator(Arc<InProcessOperatorState>);
 
