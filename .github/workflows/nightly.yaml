@@ -101,7 +101,7 @@ jobs:
         if: matrix.versions
         run: |
           mkdir "$RUNNER_TEMP/etcd"
-          for version in 3.5.21 3.5.26 3.5.36 3.6.16 3.6.17 3.6.18 3.7.1 3.7.5; do
+          for version in 3.5.21 3.5.26 3.5.36 3.5.37 3.6.16 3.6.17 3.6.18 3.7.1 3.7.5; do
             curl -fsSL "https://github.com/etcd-io/etcd/releases/download/v$version/etcd-v$version-linux-amd64.tar.gz" |
               tar xz -C "$RUNNER_TEMP/etcd"
           done

@@ -173,6 +173,7 @@ fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> RuleC
         | RemovalReason::Down
         | RemovalReason::LearnerTimedOut
         | RemovalReason::LearnerUnverified
+        | RemovalReason::LeftByRecovery
         | RemovalReason::LearnerHasRemovedId => Err(OperatorRuleViolation::RemovedUnasked(slot)),
     }
 }

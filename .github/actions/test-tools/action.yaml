@@ -3,7 +3,7 @@ description: Installs the real programs that the tests use, which are etcd, etcd
 inputs:
   etcd:
     description: The version of etcd and etcdutl.
-    default: 3.6.16
+    default: 3.6.18
   etcdctl:
     description: The version of etcdctl. It must have recordings in `simulator/tests/etcdctl/recorded`.
     default: 3.6.16

@@ -10,6 +10,7 @@ mod backup;
 mod backup_error;
 mod backup_for_revision;
 mod catalog;
+mod commit_wal;
 mod comparison;
 mod data_dir;
 mod fetch;
@@ -28,6 +29,7 @@ pub mod protocol;
 mod proxy;
 mod prune;
 mod raw_snapshot;
+mod restore_marker;
 mod restore_preflight;
 mod retention;
 mod retry;
@@ -45,6 +47,7 @@ use clap::{Args, Subcommand};
 use futures::future::{BoxFuture, Shared};
 use object_store::{ObjectStore, client::HttpClient};
 
+pub use commit_wal::{CommitWalError, CommitWalJob};
 pub use http::{http_client, production_http_client};
 pub use http_error::HttpClientError;
 pub use http_server::{
@@ -84,6 +87,8 @@ pub enum AgentCommand {
     Fetch(FetchJob),
     /// Copy a stopped member's data directory, so that a temporary etcd can read it.
     Copy(CopyDataDirJob),
+    /// Mark all entries of a write-ahead log as committed, so that force-new-cluster keeps them.
+    CommitWal(CommitWalJob),
 }
 
 /// Arguments for copying a stopped member's data directory.
@@ -270,6 +275,13 @@ pub struct FetchJob {
     /// up.
     #[arg(long)]
     pub backed_up: Vec<String>,
+    /// The cluster that is restored in place, as NAMESPACE/NAME/UID. The agent records in that cluster's folder of the
+    /// store that the data before --begin-at is discarded.
+    #[arg(long, requires = "replaces")]
+    pub in_place_of: Option<ClusterPathInStore>,
+    /// ID of the etcd cluster whose data an in-place restore replaces, in hexadecimal.
+    #[arg(long, requires = "in_place_of")]
+    pub replaces: Option<String>,
 }
 
 /// A function that opens a mounted directory as an object store.
@@ -308,6 +320,9 @@ pub(crate) enum AgentError {
     /// Archiving the change log failed.
     #[error(transparent)]
     Follow(#[from] archiver::ArchiverError),
+    /// Committing a write-ahead log failed.
+    #[error(transparent)]
+    CommitWal(#[from] CommitWalError),
 }
 
 impl AgentError {
@@ -329,6 +344,7 @@ impl AgentError {
         match self {
             Self::Follow(failed) if failed.needs_full_backup() => EXIT_CODE_NEEDS_FULL_BACKUP,
             Self::Follow(failed) if failed.needs_new_pod() => EXIT_NEEDS_NEW_POD,
+            Self::CommitWal(failed) => failed.exit_code(),
             _ => 1,
         }
     }
@@ -374,6 +390,10 @@ impl AgentCommand {
             Self::Backup(job) => backup::run_backup(job, context).await?.into(),
             Self::Fetch(job) => fetch::fetch_and_prepare_restore(job, context).await?,
             Self::Copy(job) => data_dir::copy_data_dir_to_staging(job, context).await?.into(),
+            Self::CommitWal(job) => {
+                job.run()?;
+                return Ok(None);
+            }
             Self::Follow(job) => {
                 archiver::run_archiver(job, context).await?;
                 return Ok(None);

@@ -35,6 +35,13 @@ pub(crate) const EXIT_CODE_NEEDS_FULL_BACKUP: u8 = 3;
 /// Exit code that asks the operator to recreate the agent's pod. A container restart cannot fix a missing or outdated
 /// cloud identity, because the identity is injected only when a pod is created.
 pub(crate) const EXIT_NEEDS_NEW_POD: u8 = 4;
+/// The exit code of `agent commit-wal` if the configuration file has [`RECOVERY_ON_HOLD_LINE`].
+pub(crate) const EXIT_RECOVERY_ON_HOLD: u8 = 5;
+pub(crate) const DATA_DIR_SETTING: &str = "data-dir: ";
+pub(crate) const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
+/// An invalid line in the survivor's configuration file, which makes etcd exit before it opens its data.
+pub(crate) const RECOVERY_ON_HOLD_LINE: &str =
+    "initial-election-tick-advance: the recovery is on hold";
 pub(crate) const LATEST_BACKUP: &str = "latest";
 /// In a restore request, selects the newest revision in the backup store. The `@` avoids clashes with EtcdBackup names.
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";

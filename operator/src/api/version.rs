@@ -90,12 +90,7 @@ pub struct BuggyEtcdVersionError {
 impl VersionChangeError {
     /// Returns a version that `spec.version` can name now, on the way to the refused one.
     pub(crate) fn next_possible_version(self) -> EtcdVersion {
-        // These patch releases have no known bug, and can share a cluster with both neighbouring minor releases.
-        let sound = |version, minor| EtcdVersion {
-            minor,
-            patch: first_patch_without_bugs(minor),
-            ..version
-        };
+        let sound = |version, minor| EtcdVersion { minor, ..version }.first_sound_patch();
         match self {
             Self::Downgrade { from, .. } => sound(from, from.minor - 1),
             Self::Skips { from, .. } => {
@@ -170,7 +165,7 @@ impl RunningVersionRange {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("version {text:?} is not of the form MAJOR.MINOR.PATCH, such as 3.6.17")]
+#[error("version {text:?} is not of the form MAJOR.MINOR.PATCH, such as {DEFAULT_VERSION}")]
 pub struct ParseVersionError {
     text: String,
 }
@@ -230,6 +225,21 @@ impl EtcdVersion {
     fn version_fixing(self, bug: EtcdBug) -> Option<Self> {
         let patch = bug.patch_with_fix(self.minor, self.patch).filter(|_| self.major == 3)?;
         Some(Self { patch, ..self })
+    }
+
+    /// Returns the first patch of this minor release that has no known bug. It can share a cluster with both neighbouring
+    /// minor releases.
+    pub(crate) fn first_sound_patch(self) -> Self {
+        Self { patch: first_patch_without_bugs(self.minor), ..self }
+    }
+
+    /// If `force-new-cluster` can drop entries that this version has applied, returns the first patch with the fix.
+    pub(crate) fn version_fixing_forced_start(self) -> Option<Self> {
+        self.version_fixing(EtcdBug::ForcedStartDropsAppliedEntries)
+    }
+
+    pub(crate) fn may_keep_learners_in_forced_start(self) -> bool {
+        self.version_fixing(EtcdBug::ForcedStartKeepsLearners).is_some()
     }
 
     fn check_lacks(self, bug: EtcdBug, fault: &'static str) -> Result<(), BuggyEtcdVersionError> {

@@ -42,6 +42,7 @@ use crate::{
         network_policy::network_policy_admitting_operator,
         placement, pod, services,
         stateful_set::{self, POD_TEMPLATE_RENDERER_VERSION, pod_template_renderer_version},
+        wal_commit,
     },
 };
 
@@ -58,10 +59,11 @@ struct MemberListSource<'a> {
 
 /// The annotations that stand for optional settings of an object. Drift detection does not see that a setting is no
 /// longer wanted, but an apply removes it.
-const OPTIONAL_SETTINGS_ANNOTATIONS: [&str; 3] = [
+const OPTIONAL_SETTINGS_ANNOTATIONS: [&str; 4] = [
     resources::user_metadata::USER_METADATA_KEYS_ANNOTATION,
     services::SERVICE_OVERRIDES_HASH_ANNOTATION,
     placement::PREFERRED_PLACE_ANNOTATION,
+    wal_commit::COMMITS_WAL_ANNOTATION,
 ];
 
 /// Fragment of the API server's error for an apply whose target was deleted or replaced.
@@ -292,15 +294,19 @@ impl Executor<'_> {
         if let Some(template) = first_volume_claim_template(live) {
             rendered["spec"]["volumeClaimTemplates"] = json!([template]);
         }
+        let image = self.agent_image.filter(|_| plan.commits_wal());
+        let image = image.map(|it| (it, self.agent_pull_policy));
         if let Some(set) = set.filter(|_| plan.keeps_template) {
             let (repairs, place) = (&plan.template_repairs, &plan.preferred_place);
-            let Some(changed) = with_kept_template(&rendered, &json!(set), repairs, place) else {
+            let Some(changed) = with_kept_template(&rendered, &json!(set), repairs, place, image)
+            else {
                 return self.ensure_stateful_set_replicas(set, replicas, membership).await;
             };
             self.apply_if_spec_and_members_are_current(Some(set), &changed, membership).await?;
             return Ok(false);
         }
         placement::set_preferred_place(&mut rendered, &plan.preferred_place);
+        wal_commit::set_wal_commit(&mut rendered, image);
         if self.supports_sleep_hooks().await? {
             pod::add_pre_stop_sleep(&mut rendered["spec"]["template"]);
         }

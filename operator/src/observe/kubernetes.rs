@@ -87,6 +87,7 @@ impl KubernetesObserver<'_> {
         observed.backup_under_test = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backup_running = self.stores.is_backup_running(identity);
         let Self { cluster, desired, has_image, .. } = *self;
+        observed.lacks_agent_image = !has_image;
         let resolver = RestoreRequestResolver { kube, stores, cluster, desired, has_image };
         (observed.restore, observed.restore_request) =
             resolver.observe_requested_restore(observed, now).await;

@@ -188,6 +188,8 @@ pub struct Observed {
     pub are_volumes_managed_by_hand: bool,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
     pub restore_request: Option<InPlaceRestoreRequest>,
+    /// Whether the operator does not know its own image, which agent containers run.
+    pub lacks_agent_image: bool,
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     pub is_backup_running: bool,
     /// The state of the cluster's backups, if `spec.backup` is set.
@@ -295,6 +297,17 @@ pub struct PodView {
     pub serving_label: Option<bool>,
     /// What tools such as `kubectl rollout restart` had written to the pod template when the pod was created.
     pub restart_marks: RestartMarks,
+    /// The state of the init container of a quorum recovery, if the pod has it.
+    pub wal_commit: Option<WalCommitProgress>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WalCommitProgress {
+    /// The container has yet to run, or has succeeded.
+    Normal,
+    /// The container started before the operator had released the recovery.
+    FoundOnHold,
+    Failed(String),
 }
 
 impl PodView {
@@ -319,8 +332,7 @@ impl PodView {
 
     /// Whether Kubernetes reports more than a normal step of the pod's start.
     pub(crate) fn has_start_problem(&self) -> bool {
-        let problem = self.not_running_reason.as_deref();
-        problem.is_some_and(|it| !["ContainerCreating", "PodInitializing"].contains(&it))
+        self.not_running_reason.as_deref().is_some_and(is_start_problem)
     }
 
     /// Whether a node lacks the CPU, memory, host ports or pod slots for this unschedulable pod.
@@ -334,6 +346,10 @@ impl PodView {
     pub(crate) fn has_run(&self) -> bool {
         self.running || self.started.is_some() || self.last_exit.is_some() || self.restarts > 0
     }
+}
+
+fn is_start_problem(waiting_reason: &str) -> bool {
+    !["ContainerCreating", "PodInitializing"].contains(&waiting_reason)
 }
 
 /// Whether the scheduler's `message` blames the required anti-affinity of pods that are already scheduled.
@@ -453,6 +469,8 @@ pub struct StatefulSetView {
     pub has_serving_label: bool,
     pub restart_marks: RestartMarks,
     pub claim_template: Option<ClaimView>,
+    /// Whether the pod template has the init container of a quorum recovery.
+    pub commits_wal: bool,
 }
 
 /// etcd's member list, or the reason why it is unknown.

@@ -18,9 +18,10 @@ use kube::{Resource, ResourceExt};
 
 use super::{
     ClaimView, ContainerExit, DroppedMemberDataRetention, PodView, RestartMarks, StatefulSetView,
-    VolumeReachability, parse_member_id,
+    VolumeReachability, WalCommitProgress, is_start_problem, parse_member_id,
 };
 use crate::{
+    agent::protocol::EXIT_RECOVERY_ON_HOLD,
     api::MAX_CLUSTER_SIZE,
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
     k8s::quantity,
@@ -43,6 +44,7 @@ use crate::{
             RETAIN_PVC_ANNOTATION_VALUE,
         },
         tls,
+        wal_commit::{COMMIT_WAL_CONTAINER, COMMITS_WAL_ANNOTATION},
     },
 };
 
@@ -103,6 +105,29 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         serving_label: pod.labels().get(IN_CLIENT_SERVICE_LABEL).map(|it| it == "true"),
         restart_asked: pod.annotations().contains_key(RESTART_ANNOTATION),
         restart_marks: RestartMarks::of_pod(pod),
+        wal_commit: pod
+            .annotations()
+            .get(COMMITS_WAL_ANNOTATION)
+            .map(|_| wal_commit_progress(status)),
+    }
+}
+
+fn wal_commit_progress(status: Option<&PodStatus>) -> WalCommitProgress {
+    let mut containers = status.iter().flat_map(|it| it.init_container_statuses.iter().flatten());
+    let container = containers.find(|it| it.name == COMMIT_WAL_CONTAINER);
+    let state = container.and_then(|it| it.state.as_ref());
+    let waiting = state.and_then(describe_why_container_waits);
+    match container.and_then(last_exit).filter(|it| it.code != 0) {
+        _ if state.is_some_and(|it| it.running.is_some()) => WalCommitProgress::Normal,
+        Some(exit) if exit.code == i32::from(EXIT_RECOVERY_ON_HOLD) => {
+            WalCommitProgress::FoundOnHold
+        }
+        Some(exit) => {
+            WalCommitProgress::Failed(format!("{}: {}", exit.reason, exit.message.trim()))
+        }
+        None => waiting
+            .filter(|it| is_start_problem(it))
+            .map_or(WalCommitProgress::Normal, WalCommitProgress::Failed),
     }
 }
 
@@ -251,6 +276,7 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         has_serving_label: labels.is_some_and(|all| all.contains_key(IN_CLIENT_SERVICE_LABEL)),
         restart_marks: RestartMarks::of_stateful_set(set),
         claim_template: claim.map(|claim| claim_view(claim, identity)),
+        commits_wal: annotations.is_some_and(|all| all.contains_key(COMMITS_WAL_ANNOTATION)),
         asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
     }
 }

@@ -158,6 +158,8 @@ pub enum RemovalReason {
     VolumeOutdated,
     /// The learner may have corrupt data after a `CORRUPT` alarm. The operator removes it and adds it again.
     LearnerUnverified,
+    /// The learner is from before a quorum recovery.
+    LeftByRecovery,
     /// The learner has no node, or has one that a voter may need. It is added again once it has room.
     NoRoom,
     /// The member's node or zone would lower the failure tolerance. It is added again elsewhere.
@@ -386,6 +388,9 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerUnverified, .. } => {
                 write!(f, "remove learner {member}, whose data may be corrupt")
+            }
+            Self::RemoveMember { why: RemovalReason::LeftByRecovery, .. } => {
+                write!(f, "remove learner {member}, which is from before the quorum recovery")
             }
             Self::RemoveMember { why: RemovalReason::LearnerHasRemovedId, .. } => write!(
                 f,

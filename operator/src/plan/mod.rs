@@ -481,6 +481,13 @@ fn wait_reason_for_rejected_pod(desired: &Desired, observed: &Observed) -> Optio
 }
 
 impl Plan {
+    /// Whether the pod template needs the init container of a quorum recovery.
+    pub(crate) fn commits_wal(&self) -> bool {
+        let mut files = self.config.iter().flat_map(BTreeMap::values);
+        files
+            .any(|it| member_config::wal_commit_stage(it) != member_config::WalCommitStage::Skipped)
+    }
+
     fn wait(waiting: Waiting) -> Self {
         Self { waiting: Some(waiting), ..Self::default() }
     }

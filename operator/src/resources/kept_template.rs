@@ -9,6 +9,7 @@ use super::{
     drift,
     placement::{PREFERRED_PLACE_ANNOTATION, PreferredPlace, remove_key, set_preferred_place},
     pod::{ETCD_CONTAINER, TEMPLATE_HASH_ANNOTATION},
+    wal_commit::{AgentImage, set_wal_commit},
 };
 use crate::tls::hex;
 
@@ -69,13 +70,14 @@ pub(crate) fn has_quota_repair(hash: &str, quota: i64) -> bool {
     hash.ends_with(&quota_repair_suffix(quota))
 }
 
-/// Returns the `rendered` StatefulSet with the pod template of `live`, changed only by `repairs` and `place`. Returns
-/// `None` if they change nothing.
+/// Returns the `rendered` StatefulSet with the pod template of `live`, changed only by `repairs`, `place` and the init
+/// container of a recovery. Returns `None` if they change nothing.
 pub(crate) fn with_kept_template(
     rendered: &Value,
     live: &Value,
     repairs: &BTreeSet<TemplateRepair>,
     place: &PreferredPlace,
+    wal_commit: Option<AgentImage<'_>>,
 ) -> Option<Value> {
     let mut set = rendered.clone();
     set["spec"]["template"] = live["spec"]["template"].clone();
@@ -89,6 +91,7 @@ pub(crate) fn with_kept_template(
         repairs,
     );
     set_preferred_place(&mut set, place);
+    set_wal_commit(&mut set, wal_commit);
     (set["spec"]["template"] != live["spec"]["template"]).then_some(set)
 }
 
@@ -159,7 +162,7 @@ mod tests {
     }
 
     fn repaired(rendered: &Value, live: &Value, repair: TemplateRepair) -> Option<Value> {
-        with_kept_template(rendered, live, &[repair].into(), &PreferredPlace::default())
+        with_kept_template(rendered, live, &[repair].into(), &PreferredPlace::default(), None)
     }
 
     #[test]

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::tls;
 use crate::{
+    agent::protocol::{FORCE_NEW_CLUSTER_LINE, RECOVERY_ON_HOLD_LINE},
     api::{EtcdOptions, render_flags},
     cluster::{
         desired::Desired,
@@ -23,7 +24,7 @@ use crate::{
 
 const CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const CLUSTER_STATE_NEW_LINE: &str = "initial-cluster-state: new";
-const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
+const WAL_COMMIT_COMMENT: &str = "# an init container commits the write-ahead log";
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
 const CONFIG_LINE_TO_BLOCK_STARTUP: &str = "strict-reconfig-check: stopped by its user";
@@ -111,6 +112,39 @@ pub fn config_file_with_force_new_cluster(
     let renderer = MemberConfigRenderer::new(desired);
     let file = renderer.render(ordinal, id, &name, &itself, CLUSTER_STATE_EXISTING_LINE);
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
+}
+
+/// How far a quorum recovery is with committing the survivor's write-ahead log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WalCommitStage {
+    /// The survivor may still have a pod without the init container, so etcd must not start.
+    OnHold,
+    Released,
+    /// The recovery runs without the init container.
+    Skipped,
+}
+
+/// Records `stage` in the config file of a quorum recovery.
+pub(crate) fn with_wal_commit_stage(
+    mut files: BTreeMap<String, String>,
+    stage: WalCommitStage,
+) -> BTreeMap<String, String> {
+    let lines = match stage {
+        WalCommitStage::OnHold => format!("{WAL_COMMIT_COMMENT}\n{RECOVERY_ON_HOLD_LINE}\n"),
+        WalCommitStage::Released => format!("{WAL_COMMIT_COMMENT}\n"),
+        WalCommitStage::Skipped => String::new(),
+    };
+    files.values_mut().for_each(|file| *file += &lines);
+    files
+}
+
+pub(crate) fn wal_commit_stage(file: &str) -> WalCommitStage {
+    let has_line = |line: &str| file.lines().any(|it| it == line);
+    match (has_line(WAL_COMMIT_COMMENT), has_line(RECOVERY_ON_HOLD_LINE)) {
+        (true, true) => WalCommitStage::OnHold,
+        (true, false) => WalCommitStage::Released,
+        (false, _) => WalCommitStage::Skipped,
+    }
 }
 
 /// Appends `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment to each config file.
@@ -220,6 +254,7 @@ fn config_file_with_live_settings(
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, CONFIG_LINE_TO_BLOCK_STARTUP].contains(&line)
+            || [WAL_COMMIT_COMMENT, RECOVERY_ON_HOLD_LINE].contains(&line)
             || line.starts_with(PREVIOUS_POD_UID_COMMENT_PREFIX)
     };
     let lines = live_file.lines().filter(|line| !is_member_specific(line));

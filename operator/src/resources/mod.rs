@@ -17,6 +17,7 @@ pub mod services;
 pub mod stateful_set;
 pub(crate) mod tls;
 pub(crate) mod user_metadata;
+pub(crate) mod wal_commit;
 
 use std::collections::BTreeMap;
 

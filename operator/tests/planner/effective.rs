@@ -69,6 +69,7 @@ fn a_quorum_recovery_uses_the_applied_settings() {
 fn a_survivor_that_cannot_start_gets_a_pod_from_the_current_template() {
     let (desired, mut observed) = read(APPROVED_RECOVERY);
     observed.config = plan(&desired, &observed, NOW).config;
+    crate::wal_commit::add_init_container(&mut observed);
     observed.claims.retain(|ordinal, _| *ordinal == 0);
     observed.pods.retain(|ordinal, _| *ordinal == 0);
     observed.reports.insert(0, Err("connection refused".to_owned()));

@@ -49,6 +49,7 @@ mod survivors;
 mod unready_voter;
 mod upkeep;
 mod volume_replacement;
+mod wal_commit;
 mod world;
 
 use operator::plan::{audit::audit, plan};

@@ -166,6 +166,7 @@ fn without_a_survivor_the_word_does_nothing() {
 fn a_survivor_that_ran_before_is_restarted_once_its_configuration_is_there() {
     let (desired, mut observed) = read(&with("word c/1"));
     observed.config = plan(&desired, &observed, NOW).config;
+    super::wal_commit::add_init_container(&mut observed);
     // It has run for two seconds only: it may be the new one, on its way to lead.
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),

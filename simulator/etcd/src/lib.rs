@@ -22,6 +22,7 @@
 mod auth;
 mod bootstrap;
 mod command;
+mod commit_log;
 mod config;
 mod consensus;
 mod contents;
@@ -54,6 +55,7 @@ mod web;
 use std::{collections::BTreeMap, sync::Arc};
 
 pub use crate::status_snapshot::StatusSnapshot;
+pub use commit_log::commit_all_entries;
 pub use contents::{DataDirSummary, LogEntryId};
 pub use disk::Disk;
 pub use handle::ProcessHandle;

@@ -77,6 +77,10 @@ impl RaftLog {
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
     }
 
+    pub(super) fn uncommitted_entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|it| it.index > self.hard_state.commit)
+    }
+
     pub(super) fn committed_entries_to_replay(&self) -> Vec<Entry> {
         let from = self.snapshot.get_metadata().index;
         let committed = self.hard_state.commit;

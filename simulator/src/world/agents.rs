@@ -3,6 +3,8 @@
 
 use std::{
     collections::BTreeMap,
+    future::ready,
+    io,
     sync::{Arc, OnceLock},
 };
 
@@ -17,7 +19,7 @@ use object_store::{
 };
 use operator::{
     Dial,
-    agent::{AgentCommand, AgentContext, KEYS_MOUNT, http_client},
+    agent::{AgentCommand, AgentContext, CommitWalJob, KEYS_MOUNT, http_client},
     backend::BoxFuture,
     tls::TlsClient,
 };
@@ -33,11 +35,12 @@ use super::{
     resolver::SimulatedNameResolver,
 };
 use crate::{
-    etcd::Disk,
+    etcd::{Disk, commit_all_entries},
     kubernetes::runtime::StartFailed,
     net::Net,
     runtime::{
-        ContainerStartRequest, EtcdImages, Images, OneShotProcess, OneShotProcessResult, Process,
+        ContainerLaunchSpec, ContainerStartRequest, EtcdImages, Images, OneShotProcess,
+        OneShotProcessResult, Process,
     },
 };
 
@@ -84,6 +87,10 @@ impl Images for EtcdAndAgentImages {
             StartFailed { reason: "RunContainerError".to_owned(), message: error.to_string() }
         })?;
         let OperatorSubcommand::Agent(agent) = parsed.command;
+        if let AgentCommand::CommitWal(job) = &agent {
+            let ended = ready(commit_simulated_wal(job, &start.program)).boxed();
+            return Ok(Box::new(OneShotProcess::start(self.net.as_ref(), start.host, ended)));
+        }
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), start.host);
         let is_log_archiver = matches!(agent, AgentCommand::Follow(_));
         let handler = ArchiverHttpHandlerCell::default();
@@ -124,6 +131,23 @@ impl Images for EtcdAndAgentImages {
             return Ok(Box::new(LogArchiverProcess { running, stop: stop_sender, handler }));
         }
         Ok(Box::new(running))
+    }
+}
+
+/// A simulated data directory has no files that the agent could edit.
+fn commit_simulated_wal(job: &CommitWalJob, program: &ContainerLaunchSpec) -> OneShotProcessResult {
+    let read = |path: &str| {
+        let file = program.files.get(path).ok_or(io::ErrorKind::NotFound)?;
+        Ok(String::from_utf8_lossy(file).into_owned())
+    };
+    match job.data_dir_to_commit(read) {
+        Ok(dir) => {
+            dir.iter().for_each(|dir| commit_all_entries(&program.disks, dir));
+            OneShotProcessResult { code: 0, words: String::new() }
+        }
+        Err(error) => {
+            OneShotProcessResult { code: error.exit_code().into(), words: error.to_string() }
+        }
     }
 }
 

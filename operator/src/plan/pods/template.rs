@@ -7,7 +7,8 @@ use crate::{
 
 pub(in crate::plan) fn is_pod_outdated(desired: &Desired, pod: &PodView) -> bool {
     let is_current = pod.template.as_deref() == Some(desired.template_hash.as_str());
-    !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked)
+    let is_from_recovery = pod.wal_commit.is_some();
+    !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked || is_from_recovery)
 }
 
 pub(in crate::plan) fn differs_from_stateful_set_template(

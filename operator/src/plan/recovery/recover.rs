@@ -7,7 +7,8 @@
 //!
 //! Each stage is derived from the observed state:
 //! 1. No quorum, a survivor and a valid approval: the configuration lists only the survivor, with `force-new-cluster`.
-//! 2. That configuration exists and the survivor is not the leader: its pod is restarted.
+//! 2. That configuration exists and the survivor is not the leader: its pod is restarted, and commits its log first
+//!    (`wal_commit.rs`).
 //! 3. The survivor is the only member, under its recovery name: the status counts the recovery, then the flag is
 //!    removed and the pod is restarted.
 //! 4. The survivor is the only member, under its normal name: the cluster scales up as usual.
@@ -26,11 +27,13 @@ use super::{
         next_recovery_approval_value, ordinal_and_id_forcing_new_cluster,
         recovery_approval_value_to_offer,
     },
+    wal_commit,
 };
 use crate::{
     observe::{ClaimView, Observed, parse_member_id},
     plan::{
-        Action, ClusterWithKnownMembers, Plan, QuorumLoss, RestartReason, Survivor, Task, Waiting,
+        Action, ClusterWithKnownMembers, Plan, QuorumLoss, RemovalReason, RestartReason, Survivor,
+        Task, Waiting,
         bootstrap::KUBELET_CONFIG_MAP_REFRESH_PERIOD,
         describe_first_pod_problem,
         membership::{
@@ -45,7 +48,7 @@ use crate::{
         },
         quorum_size,
     },
-    resources::member_config,
+    resources::member_config::{self, WalCommitStage},
     validate::Desired,
 };
 
@@ -88,7 +91,8 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
         let unserved = observed.status_response_by_member_id(id).is_none();
         let pod = observed.pods.get(&ordinal).filter(|_| unserved);
         let earlier = pod.map(|pod| pod.uid.as_str());
-        return plan_force_new_cluster(desired, observed, ordinal, id, earlier);
+        let stage = wal_commit::next_stage(desired, observed, ordinal, now);
+        return plan_force_new_cluster(desired, observed, (ordinal, id), earlier, stage);
     }
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
@@ -166,10 +170,11 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     }
     let replicas = observed.stateful_set_replicas();
     let earlier = survivor_pod_uid_before_recovery(observed);
-    let mut plan = plan_force_new_cluster(desired, observed, ordinal, id, earlier);
+    let stage = wal_commit::next_stage(desired, observed, ordinal, now);
+    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), earlier, stage);
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
-        .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
+        .or_else(|| restart_with_force_new_cluster(observed, (ordinal, id), earlier, stage, now))
         .or_else(|| restart_pod_of_dropped_member(observed, ordinal))
         .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal, now));
     Some(plan)
@@ -179,20 +184,24 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
 fn plan_force_new_cluster(
     desired: &Desired,
     observed: &Observed,
-    ordinal: u32,
-    id: u64,
+    (ordinal, id): (u32, u64),
     previous_pod_uid: Option<&str>,
+    stage: WalCommitStage,
 ) -> Plan {
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
     let file = member_config::config_file_with_force_new_cluster(desired, ordinal, id, recovery);
+    let file = member_config::with_wal_commit_stage(file, stage);
     let config = match previous_pod_uid {
         Some(pod) => member_config::with_pre_recovery_pod_uid(file, pod),
         None => file,
     };
-    let trouble = observed.pods.get(&ordinal).and_then(|pod| pod.not_running_reason.clone());
-    let waiting = Waiting::Recovering { member, trouble };
-    Plan { config: Some(config), protected_voters: 1, ..Plan::wait(waiting) }
+    let obstacle = wal_commit::describe_obstacle(desired, observed, ordinal);
+    let (obstacle, step) = obstacle.filter(|_| stage != WalCommitStage::Skipped).unzip();
+    let trouble = obstacle.or_else(|| observed.pods.get(&ordinal)?.not_running_reason.clone());
+    let (waiting, options) =
+        (Waiting::Recovering { member, trouble }, Vec::from_iter(step.flatten()));
+    Plan { config: Some(config), protected_voters: 1, options, ..Plan::wait(waiting) }
 }
 
 /// Returns the UID that the surviving member's pod had before the quorum recovery. The member's configuration file
@@ -204,14 +213,16 @@ fn survivor_pod_uid_before_recovery(observed: &Observed) -> Option<&str> {
 
 fn restart_with_force_new_cluster(
     observed: &Observed,
-    ordinal: u32,
-    id: u64,
+    (ordinal, id): (u32, u64),
     previous_pod_uid: Option<&str>,
+    stage: WalCommitStage,
     now: Timestamp,
 ) -> Option<Action> {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
     let ran = pod.started.map(|started| now.duration_since(started));
     let is_old = match (observed.status_response_by_member_id(id), ran) {
+        _ if wal_commit::needs_new_pod(observed, pod, stage) => true,
+        _ if stage == WalCommitStage::OnHold => false,
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
@@ -276,6 +287,9 @@ pub(in crate::plan) fn finish_recovery(
             PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
         };
     }
+    if let Some(action) = remove_learner_of_old_cluster(cluster) {
+        return PlannerRuleOutcome::Act(action);
+    }
     // The survivor is the only member, unless members were added manually or because its PVC was deleted.
     if let Err(refusal) = cluster.gate.check_restart(id) {
         let step = format!("finish the quorum recovery by restarting {member}");
@@ -295,6 +309,14 @@ pub(in crate::plan) fn finish_recovery(
         return PlannerRuleOutcome::Settled;
     }
     PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
+}
+
+/// Some etcd releases keep a learner across `force-new-cluster`. Its log can differ from the survivor's at the same term.
+fn remove_learner_of_old_cluster(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
+    let (ordinal, learner) = cluster.members.iter().find(|(_, it)| it.learner)?;
+    let why = RemovalReason::LeftByRecovery;
+    (cluster.voter_count() == 1 && cluster.desired.version.may_keep_learners_in_forced_start())
+        .then_some(Action::RemoveMember { ordinal: *ordinal, id: learner.id, why })
 }
 
 /// After a quorum recovery, makes the kubelet refresh the surviving member's mounted configuration file. This is needed

@@ -117,6 +117,7 @@ fn container_statuses(status: &PodStatus) -> impl DoubleEndedIterator<Item = &Co
 fn is_operator_defined_container(container: &ContainerStatus) -> bool {
     [DATA_DIR_COPY_CONTAINER, AGENT_CONTAINER, RESTORE_CONTAINER, IMAGE_CHECK_CONTAINER_NAME]
         .contains(&container.name.as_str())
+        || container.name == crate::resources::wal_commit::COMMIT_WAL_CONTAINER
 }
 
 fn is_running(container: &ContainerStatus) -> bool {

@@ -15,6 +15,7 @@ use crate::{
             add_linux_node_selector, insert_optional_fields, push_to_array,
             restricted_security_context, scheduling_fields, security_context,
         },
+        wal_commit::COMMIT_WAL_CONTAINER,
     },
 };
 
@@ -38,8 +39,8 @@ pub(crate) fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
     for field in ["initContainers", "containers"] {
         let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
-        let is_ours = |name: &Value| *name == AGENT_CONTAINER || *name == DATA_DIR_COPY_CONTAINER;
-        for container in containers.filter(|it| is_ours(&it["name"])) {
+        let ours = [AGENT_CONTAINER, DATA_DIR_COPY_CONTAINER, COMMIT_WAL_CONTAINER];
+        for container in containers.filter(|it| ours.iter().any(|name| it["name"] == *name)) {
             container["imagePullPolicy"] = json!(policy);
         }
     }

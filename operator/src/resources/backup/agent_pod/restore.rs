@@ -27,6 +27,7 @@ use crate::{
         },
         metadata_with_velero_exclude_label,
         pod::{insert_optional_fields, push_to_array, restricted_security_context},
+        wal_commit::COMMIT_WAL_CONTAINER,
     },
     tls::hex,
 };
@@ -149,7 +150,8 @@ pub(crate) fn restore_pod(
         true => {
             let copy =
                 container_to_copy_data_dir(image, source, template::agent_resources(&resources));
-            json!([copy, etcd_sidecar_container(desired, source.size), fetch])
+            let commit = container_to_commit_copied_wal(&copy);
+            json!([copy, commit, etcd_sidecar_container(desired, source.size), fetch])
         }
         false => json!([fetch]),
     };
@@ -167,6 +169,15 @@ fn container_to_copy_data_dir(image: &str, source: &RestoreSource, resources: Va
     let mut copy = agent_container(image, &arguments, &source.store, resources);
     copy["name"] = json!(DATA_DIR_COPY_CONTAINER);
     copy
+}
+
+/// Renders the container that keeps the sidecar's `--force-new-cluster` from discarding the last writes of the copy.
+fn container_to_commit_copied_wal(copy: &Value) -> Value {
+    let mut commit = copy.clone();
+    commit["name"] = json!(COMMIT_WAL_CONTAINER);
+    let dir = format!("--data-dir={STAGING_DIR}/{COPIED_DATA_DIR_NAME}");
+    commit["args"] = json!(["agent", COMMIT_WAL_CONTAINER, dir]);
+    commit
 }
 
 const ETCD_SIDECAR_RESOURCE_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
@@ -249,6 +260,10 @@ fn agent_fetch_arguments(
     // The restore replays the log on top of an earlier backup.
     if source.through_log {
         arguments.extend(to_strings(["--named", &source.backup]));
+    }
+    if let Some(replaces) = &source.replaces {
+        let own = desired.identity.namespace_name_and_uid();
+        arguments.extend(to_strings(["--in-place-of", &own, "--replaces", replaces]));
     }
     // Drills keep the exact revision, because they compare it.
     if !source.exact {

@@ -1,0 +1,318 @@
+//! Marks every entry in the write-ahead log (WAL) of a stopped member as committed.
+//!
+//! `force-new-cluster` discards the entries above the stored commit index. etcd does not sync that index, and a follower
+//! learns it only after the client has its response, so those entries can be acknowledged writes.
+//!
+//! A WAL file is a sequence of frames: a length, and a `walpb.Record` (etcd's `server/storage/wal/encoder.go`).
+//!
+//! Invariants: no intact record is changed. A log that is corrupt before its end is left as it is.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{self, BufReader, Read, Seek, SeekFrom, Write},
+    path::{Path, PathBuf},
+};
+
+use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
+use prost::Message;
+
+/// The values of `walpb.Record.type`.
+const METADATA_RECORD: i64 = 1;
+const ENTRY_RECORD: i64 = 2;
+const STATE_RECORD: i64 = 3;
+const CRC_RECORD: i64 = 4;
+const SNAPSHOT_RECORD: i64 = 5;
+
+/// `raftpb.EntryConfChange` and `raftpb.ConfChangeRemoveNode`.
+const CONF_CHANGE_ENTRY: i32 = 1;
+const REMOVE_NODE: i32 = 1;
+
+const FRAME_HEADER_BYTES: usize = 8;
+/// The unit that a disk writes atomically.
+const SECTOR_BYTES: usize = 512;
+
+#[derive(Debug, thiserror::Error)]
+pub enum WalError {
+    #[error("failed to read or write the write-ahead log")]
+    File(#[from] io::Error),
+    #[error("the write-ahead log is corrupt: {} has an invalid record at byte {offset}", file.display())]
+    Corrupt { file: PathBuf, offset: u64 },
+    #[error("the data directory has no write-ahead log")]
+    Missing,
+}
+
+#[derive(Message)]
+struct Record {
+    #[prost(int64, required, tag = "1")]
+    kind: i64,
+    /// The checksum of the data of this and all earlier records.
+    #[prost(uint32, required, tag = "2")]
+    checksum: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    data: Bytes,
+}
+
+#[derive(Clone, Copy, Message)]
+struct HardState {
+    #[prost(uint64, required, tag = "1")]
+    term: u64,
+    #[prost(uint64, required, tag = "2")]
+    vote: u64,
+    #[prost(uint64, required, tag = "3")]
+    commit: u64,
+}
+
+#[derive(Message)]
+struct Entry {
+    #[prost(int32, tag = "1")]
+    kind: i32,
+    #[prost(uint64, tag = "2")]
+    term: u64,
+    #[prost(uint64, tag = "3")]
+    index: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    data: Bytes,
+}
+
+#[derive(Message)]
+struct ConfChange {
+    #[prost(int32, tag = "2")]
+    kind: i32,
+    #[prost(uint64, tag = "3")]
+    member: u64,
+}
+
+/// The member's ID in `etcdserverpb.Metadata`, or the index in `walpb.Snapshot`.
+#[derive(Message)]
+struct FirstField {
+    #[prost(uint64, tag = "1")]
+    value: u64,
+}
+
+/// Raises the commit index in the WAL of `data_dir` to the last entry, and returns how many entries that commits. Stops
+/// before an entry that removes the member itself, because etcd would exit. No etcd may be using the directory.
+///
+/// # Errors
+/// Fails if the log is missing or corrupt, or cannot be written.
+pub fn commit_all_entries(data_dir: &Path) -> Result<u64, WalError> {
+    let mut files = BTreeSet::new();
+    let entries = match fs::read_dir(data_dir.join("member/wal")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(WalError::Missing),
+        entries => entries?,
+    };
+    for entry in entries {
+        files.extend(Some(entry?.path()).filter(|it| it.extension().is_some_and(|it| it == "wal")));
+    }
+    let last = files.last().ok_or(WalError::Missing)?;
+    let (mut log, mut end) = (Log::default(), 0);
+    for file in &files {
+        end = log.read_file(file, file == last)?;
+    }
+    let removal = log.own_removals.range(log.state.commit + 1..).next();
+    let commit = removal.map_or(log.last_index, |it| it - 1);
+    if commit <= log.state.commit {
+        return Ok(0);
+    }
+    let state = HardState { commit, term: log.state.term.max(log.last_term), ..log.state };
+    let mut file = File::options().write(true).open(last)?;
+    // What follows the last record is preallocated space, or a torn write that would look corrupt after a new record.
+    file.set_len(end)?;
+    file.seek(SeekFrom::End(0))?;
+    file.write_all(&encode_frame(STATE_RECORD, &state.encode_to_vec(), &mut log.checksum))?;
+    file.sync_all()?;
+    Ok(commit - log.state.commit)
+}
+
+#[derive(Default)]
+struct Log {
+    checksum: u32,
+    member: u64,
+    state: HardState,
+    last_index: u64,
+    last_term: u64,
+    /// The indexes of the entries that remove `member`.
+    own_removals: BTreeSet<u64>,
+}
+
+impl Log {
+    /// Reads all records of a file, and returns the offset at which they end. Only the last file may end in a torn write.
+    fn read_file(&mut self, path: &Path, is_last: bool) -> Result<u64, WalError> {
+        let (mut file, mut offset) = (BufReader::new(File::open(path)?), 0);
+        loop {
+            let mut header = [0; FRAME_HEADER_BYTES];
+            match file.read_exact(&mut header) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(offset),
+                read => read?,
+            }
+            let padding = u64::from(std::mem::take(&mut header[7]) & 0x7);
+            let length = u64::from_le_bytes(header);
+            if length == 0 {
+                return Ok(offset);
+            }
+            let mut frame = Vec::new();
+            let is_whole = file.by_ref().take(length + padding).read_to_end(&mut frame)? as u64
+                == length + padding;
+            let (frame, start) = (Bytes::from(frame), offset + FRAME_HEADER_BYTES as u64);
+            if !is_whole || self.apply(frame.slice(..frame.len() - padding as usize)).is_none() {
+                let is_torn = is_last && (!is_whole || has_unwritten_sector(&frame, start));
+                let corrupt = WalError::Corrupt { file: path.to_owned(), offset };
+                return if is_torn { Ok(offset) } else { Err(corrupt) };
+            }
+            offset = start + length + padding;
+        }
+    }
+
+    /// Returns `None` if the record is invalid.
+    fn apply(&mut self, record: Bytes) -> Option<()> {
+        let Record { kind, checksum, data } = Record::decode(record).ok()?;
+        if kind != CRC_RECORD && checksum != continue_checksum(self.checksum, &data) {
+            return None;
+        }
+        match kind {
+            METADATA_RECORD => self.member = FirstField::decode(data).ok()?.value,
+            STATE_RECORD => self.state = HardState::decode(data).ok()?,
+            ENTRY_RECORD => self.append(Entry::decode(data).ok()?)?,
+            // A snapshot from the leader replaces the log, whose entries stay in the file.
+            SNAPSHOT_RECORD if FirstField::decode(data).ok()?.value > self.state.commit => {
+                self.last_index = self.state.commit;
+                self.own_removals.clear();
+            }
+            SNAPSHOT_RECORD | CRC_RECORD => {}
+            _ => return None,
+        }
+        self.checksum = checksum;
+        Some(())
+    }
+
+    /// A new leader's entry replaces those from its index on.
+    fn append(&mut self, entry: Entry) -> Option<()> {
+        (self.last_index, self.last_term) = (entry.index, entry.term);
+        self.own_removals.split_off(&entry.index);
+        if entry.kind == CONF_CHANGE_ENTRY {
+            let change = ConfChange::decode(entry.data).ok()?;
+            if (change.kind, change.member) == (REMOVE_NODE, self.member) {
+                self.own_removals.insert(entry.index);
+            }
+        }
+        Some(())
+    }
+}
+
+/// Whether the part of `frame` in any sector is all zeros, which is how etcd recognizes a torn write (`isTornEntry`).
+fn has_unwritten_sector(frame: &[u8], offset: u64) -> bool {
+    let in_first_sector = SECTOR_BYTES - (offset % SECTOR_BYTES as u64) as usize;
+    let (first, rest) = frame.split_at(in_first_sector.min(frame.len()));
+    std::iter::once(first).chain(rest.chunks(SECTOR_BYTES)).any(|it| it.iter().all(|it| *it == 0))
+}
+
+fn continue_checksum(previous: u32, data: &[u8]) -> u32 {
+    let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, u64::from(!previous));
+    digest.update(data);
+    digest.finalize() as u32
+}
+
+fn encode_frame(kind: i64, data: &[u8], checksum: &mut u32) -> Vec<u8> {
+    *checksum = continue_checksum(*checksum, data);
+    let record = Record { kind, checksum: *checksum, data: Bytes::copy_from_slice(data) };
+    let mut record = record.encode_to_vec();
+    let (length, padded) = (record.len(), record.len().next_multiple_of(FRAME_HEADER_BYTES));
+    let mut header = (length as u64).to_le_bytes();
+    if padded > length {
+        header[7] = 0x80 | (padded - length) as u8;
+    }
+    record.resize(padded, 0);
+    [&header[..], &record].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MEMBER: u64 = 7;
+
+    type Records = Vec<(i64, Vec<u8>)>;
+
+    fn state(commit: u64) -> (i64, Vec<u8>) {
+        (STATE_RECORD, HardState { term: 2, vote: 9, commit }.encode_to_vec())
+    }
+
+    fn put(index: u64) -> (i64, Vec<u8>) {
+        let data = vec![1; 2 * SECTOR_BYTES].into();
+        (ENTRY_RECORD, Entry { kind: 0, term: 2, index, data }.encode_to_vec())
+    }
+
+    fn removal(index: u64, member: u64) -> (i64, Vec<u8>) {
+        let data = ConfChange { kind: REMOVE_NODE, member }.encode_to_vec().into();
+        (ENTRY_RECORD, Entry { kind: CONF_CHANGE_ENTRY, term: 2, index, data }.encode_to_vec())
+    }
+
+    /// Writes a WAL file for each list of records, lets `damage` change the last one, and commits the log. Returns the
+    /// number of committed entries and the stored commit index.
+    fn commit(files: &[Records], damage: impl Fn(&mut Vec<u8>)) -> Result<(u64, u64), WalError> {
+        let dir = tempfile::tempdir()?;
+        fs::create_dir_all(dir.path().join("member/wal"))?;
+        let path = |number: usize| dir.path().join(format!("member/wal/{number}.wal"));
+        let mut checksum = 0;
+        for (number, records) in files.iter().enumerate() {
+            let member = FirstField { value: MEMBER }.encode_to_vec();
+            let head = [(CRC_RECORD, Vec::new()), (METADATA_RECORD, member)];
+            let frames = head.iter().chain(records);
+            let mut bytes: Vec<u8> =
+                frames.flat_map(|(kind, data)| encode_frame(*kind, data, &mut checksum)).collect();
+            if number + 1 == files.len() {
+                damage(&mut bytes);
+            }
+            fs::write(path(number), bytes)?;
+        }
+        let count = commit_all_entries(dir.path())?;
+        assert_eq!(commit_all_entries(dir.path())?, 0, "a second run changes nothing");
+        let mut log = Log::default();
+        log.read_file(&path(files.len() - 1), count == 0)?;
+        assert_eq!((log.state.term, log.state.vote), (2, 9));
+        Ok((count, log.state.commit))
+    }
+
+    fn preallocate(bytes: &mut Vec<u8>) {
+        bytes.extend([0; 4096]);
+    }
+
+    #[test]
+    fn the_commit_index_rises_to_the_last_entry_that_the_member_can_apply() {
+        let snapshot = (SNAPSHOT_RECORD, FirstField { value: 2 }.encode_to_vec());
+        let cases = [
+            ("uncommitted entries", vec![put(2), put(3)], (2, 3)),
+            ("nothing to commit", vec![put(2), state(2)], (0, 2)),
+            ("an overwritten tail", vec![put(2), put(3), put(4), put(2)], (1, 2)),
+            ("another member's removal", vec![removal(2, 8), put(3)], (2, 3)),
+            ("its own removal", vec![put(2), removal(3, MEMBER), put(4)], (1, 2)),
+            ("an overwritten removal", vec![removal(2, MEMBER), put(2), put(3)], (2, 3)),
+            ("a snapshot from the leader", vec![put(2), put(3), snapshot, state(2)], (0, 2)),
+        ];
+        for (case, tail, expected) in cases {
+            let records = [vec![put(1), state(1)], tail].concat();
+            assert_eq!(commit(&[records], preallocate).expect(case), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn the_last_entry_can_be_in_an_earlier_file() {
+        let files = [vec![put(1), state(1), put(2)], vec![state(1)]];
+        assert_eq!(commit(&files, preallocate).expect("a valid log"), (1, 2));
+    }
+
+    #[test]
+    fn a_torn_write_is_dropped_and_corruption_is_an_error() {
+        let files = [vec![put(1), state(1), put(2), put(3)]];
+        let cut = |bytes: &mut Vec<u8>| bytes.truncate(bytes.len() - 2 * SECTOR_BYTES);
+        assert_eq!(commit(&files, cut).expect("a short file"), (1, 2));
+        let tear = |bytes: &mut Vec<u8>| {
+            cut(bytes);
+            preallocate(bytes);
+        };
+        assert_eq!(commit(&files, tear).expect("unwritten sectors"), (1, 2));
+        let flipped = commit(&files, |bytes| bytes[SECTOR_BYTES] ^= 2);
+        assert!(matches!(flipped, Err(WalError::Corrupt { .. })), "{flipped:?}");
+    }
+}

@@ -1,0 +1,98 @@
+//! Commits the whole write-ahead log (WAL) of a data directory just before etcd opens it with `force-new-cluster`.
+//!
+//! Invariant: a member's WAL changes only if its configuration file has that flag. A member that started without it
+//! would apply entries that its cluster may have overwritten.
+
+use std::{io, path::Path};
+
+use clap::Args;
+use tracing::{info, warn};
+
+use super::protocol::{DATA_DIR_SETTING, FORCE_NEW_CLUSTER_LINE, RECOVERY_ON_HOLD_LINE};
+use crate::database::{WalError, commit_all_entries};
+
+/// Arguments for committing a write-ahead log.
+#[derive(Args, Clone, Debug)]
+#[group(required = true, multiple = false)]
+pub struct CommitWalJob {
+    /// A data directory that no cluster will use again.
+    #[arg(long)]
+    data_dir: Option<String>,
+    /// A member's etcd configuration file. Nothing happens unless it exists and sets force-new-cluster.
+    #[arg(long)]
+    config_file: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum CommitWalError {
+    /// If etcd started now, a later restart of its container could read the flag without this step.
+    #[error("waiting for the operator to release the quorum recovery")]
+    OnHold,
+    #[error("failed to read the member's configuration file")]
+    Config(#[source] io::Error),
+    #[error(transparent)]
+    Wal(#[from] WalError),
+}
+
+impl CommitWalError {
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::OnHold => super::protocol::EXIT_RECOVERY_ON_HOLD,
+            Self::Config(_) | Self::Wal(_) => 1,
+        }
+    }
+}
+
+impl CommitWalJob {
+    /// Returns the data directory whose log must be committed, if any. `read` returns the text of a file.
+    ///
+    /// # Errors
+    /// Fails if the configuration file is unreadable, or holds the recovery back.
+    pub fn data_dir_to_commit(
+        &self,
+        read: impl Fn(&str) -> io::Result<String>,
+    ) -> Result<Option<String>, CommitWalError> {
+        let Some(path) = &self.config_file else { return Ok(self.data_dir.clone()) };
+        let config = match read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(CommitWalError::Config)?,
+        };
+        let has_line = |line: &str| config.lines().any(|it| it == line);
+        if has_line(RECOVERY_ON_HOLD_LINE) {
+            return Err(CommitWalError::OnHold);
+        }
+        let dir = config.lines().find_map(|it| it.strip_prefix(DATA_DIR_SETTING));
+        Ok(dir.filter(|_| has_line(FORCE_NEW_CLUSTER_LINE)).map(str::to_owned))
+    }
+
+    pub(super) fn run(&self) -> Result<(), CommitWalError> {
+        let Some(dir) = self.data_dir_to_commit(|path| std::fs::read_to_string(path))? else {
+            return Ok(());
+        };
+        match commit_all_entries(Path::new(&dir)) {
+            Ok(entries) => info!(dir, entries, "committed the entries above the commit index"),
+            // etcd rejects such a directory, and the operator takes its exit as the evidence of data loss.
+            Err(error @ (WalError::Missing | WalError::Corrupt { .. })) => warn!(dir, %error),
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_released_recovery_changes_a_members_log() {
+        let job = CommitWalJob { data_dir: None, config_file: Some("demo-0.yaml".into()) };
+        let with = |lines: &str| job.data_dir_to_commit(|_| Ok(format!("data-dir: /a\n{lines}")));
+        assert_eq!(with("").expect("an ordinary member"), None);
+        assert_eq!(with(FORCE_NEW_CLUSTER_LINE).expect("a survivor").as_deref(), Some("/a"));
+        let held = with(&format!("{FORCE_NEW_CLUSTER_LINE}\n{RECOVERY_ON_HOLD_LINE}"));
+        assert!(matches!(held, Err(CommitWalError::OnHold)));
+        let dropped = job.data_dir_to_commit(|_| Err(io::ErrorKind::NotFound.into()));
+        assert_eq!(dropped.expect("a dropped member"), None);
+    }
+}
