@@ -54,8 +54,7 @@ fn run_keeps_the_code_of_a_violation_but_not_of_a_pass() {
 #[test]
 fn soak_keeps_the_code_of_a_failure() {
     let folder = with_full_files(&["reached.json", "soak.html", "full"]);
-    let args =
-        "soak --hours 0.01 --per 5s --generator scripted --longest-stall 1ms --out . --junit full";
+    let args = "soak --hours 0.01 --per 5s --generator scripted --longest-stall 1ms --seed 3 --out . --junit full";
     assert_eq!(exit_code(&folder, args, full_disk), Some(2));
 }
 

@@ -126,15 +126,17 @@ fn finished_soak_repeats_its_verdict_only_for_its_own_options_and_build() {
 fn report_marks_a_resume_and_names_the_episode_of_a_stall() {
     let folder = Folder::with(&[]);
     folder
-        .run(&format!("{SHORT_SOAK} --longest-stall 1ms"))
-        .expect(2, &[" in episode 1 of seed 1"]);
+        .run(&format!("{SHORT_SOAK} --longest-stall 1ms --seed 3"))
+        .expect(2, &[" in episode 1 of seed 3"]);
     assert!(folder.read("soak.jsonl").contains("\"what\":\"stall\""));
     // Turn the failed run into one that was interrupted after 30 of its 36 seconds.
     let mut checkpoint: Value = folder.read("reached.json").parse().expect("JSON");
     (checkpoint["failed"], checkpoint["world"]["secs"]) = (Value::Null, 30.into());
     std::fs::write(folder.path("reached.json"), checkpoint.to_string()).expect("written");
-    let expected = ["resumed after 30s, with a new cluster and seed 2", " in episode 1 of seed 1"];
-    folder.run(&format!("{SHORT_SOAK} --longest-stall 1ms --junit j.xml")).expect(2, &expected);
+    let expected = ["resumed after 30s, with a new cluster and seed 4", " in episode 1 of seed 3"];
+    folder
+        .run(&format!("{SHORT_SOAK} --longest-stall 1ms --seed 3 --junit j.xml"))
+        .expect(2, &expected);
     let (page, junit) = (folder.read("soak.html"), folder.read("j.xml"));
     assert!(
         page.contains(">resumed</text>") && page.contains("<summary>write stall of "),

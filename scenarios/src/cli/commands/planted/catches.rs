@@ -81,7 +81,7 @@ static CATCHES: &[Catch] = &[
     expectation("wrong-peer-url", [SCALING_SCENARIO, "grow to 3", "the pod count is 2 instead of"]),
     expectation("config-is-late", [SCALING_SCENARIO, "grow to 3", "the pod count is 2 instead of"]),
     expectation("pod-before-member", [SCALING_SCENARIO, "create", "the pod count is 2 instead of 1"]),
-    expectation("pod-goes-first", ["three-shrink-to-one", "shrink to 1", "the pod count is 2 instead of 1"]),
+    expectation("pod-goes-first", ["three-shrink-to-one", "shrink to 1", "no write was acknowledged for"]),
     expectation("ordered-pods", ["stopped-and-started", "create", "the pod count is 1 instead of"]),
     expectation("hard-anti-affinity", [SCALING_SCENARIO, "grow to 5", "the pod count is 4 instead of 5"]),
     expectation("another-version", [SCALING_SCENARIO, "create", "a member runs version 3.5.20"]),
