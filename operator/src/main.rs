@@ -86,7 +86,7 @@ struct RunFlags {
     /// Install or upgrade the CustomResourceDefinitions, if the operator has permission to.
     #[arg(long, env = "INSTALL_CRD", default_value_t = true, action = ArgAction::Set)]
     install_crd: bool,
-    /// Operator image to use for backup and restore pods. Defaults to the image of the operator's own pod.
+    /// Operator image to use for backups, restores and quorum recoveries. Defaults to the image of the operator's own pod.
     #[arg(long, env = "AGENT_IMAGE")]
     agent_image: Option<String>,
     /// Pull policy for the agent image: Always, IfNotPresent or Never. Defaults to Kubernetes' default.

@@ -9,7 +9,7 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
+    fs::{self, File, TryLockError},
     io::{self, BufReader, Read, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
 };
@@ -39,6 +39,8 @@ pub enum WalError {
     File(#[from] io::Error),
     #[error("the write-ahead log is corrupt: {} has an invalid record at byte {offset}", file.display())]
     Corrupt { file: PathBuf, offset: u64 },
+    #[error("another process is using the data directory")]
+    InUse,
     #[error("the data directory has no write-ahead log")]
     Missing,
 }
@@ -92,16 +94,23 @@ struct FirstField {
 }
 
 /// Raises the commit index in the WAL of `data_dir` to the last entry, and returns how many entries that commits. Stops
-/// before an entry that removes the member itself, because etcd would exit. No etcd may be using the directory.
+/// before an entry that removes the member itself, because etcd would exit.
 ///
 /// # Errors
-/// Fails if the log is missing or corrupt, or cannot be written.
+/// Fails if the log is missing, corrupt or in use, or cannot be written.
 pub fn commit_all_entries(data_dir: &Path) -> Result<u64, WalError> {
-    let mut files = BTreeSet::new();
-    let entries = match fs::read_dir(data_dir.join("member/wal")) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(WalError::Missing),
-        entries => entries?,
+    let or_missing = |error: io::Error| match error.kind() {
+        io::ErrorKind::NotFound => WalError::Missing,
+        _ => error.into(),
     };
+    // bbolt holds this lock while etcd runs, which it may still do after its pod was force-deleted. NFS needs write access.
+    let database = File::options().write(true).open(data_dir.join("member/snap/db"));
+    let database = database.map_err(or_missing)?;
+    if matches!(database.try_lock(), Err(TryLockError::WouldBlock)) {
+        return Err(WalError::InUse);
+    }
+    let mut files = BTreeSet::new();
+    let entries = fs::read_dir(data_dir.join("member/wal")).map_err(or_missing)?;
     for entry in entries {
         files.extend(Some(entry?.path()).filter(|it| it.extension().is_some_and(|it| it == "wal")));
     }
@@ -116,6 +125,10 @@ pub fn commit_all_entries(data_dir: &Path) -> Result<u64, WalError> {
         return Ok(0);
     }
     let state = HardState { commit, term: log.state.term.max(log.last_term), ..log.state };
+    if log.is_torn {
+        // etcd keeps the same copy when it repairs a log.
+        fs::copy(last, last.with_extension("wal.broken"))?;
+    }
     let mut file = File::options().write(true).open(last)?;
     // What follows the last record is preallocated space, or a torn write that would look corrupt after a new record.
     file.set_len(end)?;
@@ -132,6 +145,7 @@ struct Log {
     state: HardState,
     last_index: u64,
     last_term: u64,
+    is_torn: bool,
     /// The indexes of the entries that remove `member`.
     own_removals: BTreeSet<u64>,
 }
@@ -156,9 +170,9 @@ impl Log {
                 == length + padding;
             let (frame, start) = (Bytes::from(frame), offset + FRAME_HEADER_BYTES as u64);
             if !is_whole || self.apply(frame.slice(..frame.len() - padding as usize)).is_none() {
-                let is_torn = is_last && (!is_whole || has_unwritten_sector(&frame, start));
+                self.is_torn = is_last && (!is_whole || has_unwritten_sector(&frame, start));
                 let corrupt = WalError::Corrupt { file: path.to_owned(), offset };
-                return if is_torn { Ok(offset) } else { Err(corrupt) };
+                return if self.is_torn { Ok(offset) } else { Err(corrupt) };
             }
             offset = start + length + padding;
         }
@@ -248,11 +262,18 @@ mod tests {
         (ENTRY_RECORD, Entry { kind: CONF_CHANGE_ENTRY, term: 2, index, data }.encode_to_vec())
     }
 
+    fn empty_data_dir() -> io::Result<tempfile::TempDir> {
+        let dir = tempfile::tempdir()?;
+        fs::create_dir_all(dir.path().join("member/wal"))?;
+        fs::create_dir_all(dir.path().join("member/snap"))?;
+        File::create(dir.path().join("member/snap/db"))?;
+        Ok(dir)
+    }
+
     /// Writes a WAL file for each list of records, lets `damage` change the last one, and commits the log. Returns the
     /// number of committed entries and the stored commit index.
     fn commit(files: &[Records], damage: impl Fn(&mut Vec<u8>)) -> Result<(u64, u64), WalError> {
-        let dir = tempfile::tempdir()?;
-        fs::create_dir_all(dir.path().join("member/wal"))?;
+        let dir = empty_data_dir()?;
         let path = |number: usize| dir.path().join(format!("member/wal/{number}.wal"));
         let mut checksum = 0;
         for (number, records) in files.iter().enumerate() {
@@ -294,6 +315,14 @@ mod tests {
             let records = [vec![put(1), state(1)], tail].concat();
             assert_eq!(commit(&[records], preallocate).expect(case), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn the_log_of_a_running_member_is_not_touched() {
+        let dir = empty_data_dir().expect("a folder");
+        let database = File::open(dir.path().join("member/snap/db")).expect("a file");
+        database.lock().expect("the lock");
+        assert!(matches!(commit_all_entries(dir.path()), Err(WalError::InUse)));
     }
 
     #[test]

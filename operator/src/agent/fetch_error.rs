@@ -82,8 +82,9 @@ pub(crate) enum BackupFetchError {
     /// The latest state in the store, which has this revision, is from before an in-place restore.
     #[error(
         "an in-place restore was started after the latest state in the store, and no backup was \
-         taken since, so that state may have been discarded. Restore a backup by name. If that \
-         restore was cancelled, or you want the data from before it, restore revision {0}"
+         taken since, so that state may have been discarded. If that restore was cancelled, or you \
+         want the data from before it, restore a backup by name or, with continuous backup, \
+         revision {0}"
     )]
     Discarded(i64),
     #[error("failed to read change log file {0}")]

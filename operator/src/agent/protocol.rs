@@ -20,8 +20,8 @@ pub(crate) const RESTORE_NEEDS_CLIENT_CERTS_MESSAGE: &str = "was taken with etcd
      enabled. The operator supports authentication only on clusters that require client \
      certificates. Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
-pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "no container image is configured for backup and \
-    restore pods. Start the operator with --agent-image set to the operator's own image";
+pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "no container image is configured for backups, \
+    restores and recoveries. Start the operator with --agent-image set to the operator's own image";
 
 /// The directory for an agent's temporary files.
 pub const STAGING_DIR: &str = "/staging";

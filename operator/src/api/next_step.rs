@@ -4,8 +4,9 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::version::EtcdVersion;
 use crate::k8s::shell::quote_for_shell;
 
 /// One way out of a problem. Steps with the same `reason` are alternatives, and the recommended one is listed first.
@@ -154,6 +155,11 @@ impl NextStep {
 
     pub(crate) fn harmless(goal: impl Into<String>, action: StepAction) -> Self {
         Self::new(goal, StepLoss::Nothing, [action])
+    }
+
+    pub(crate) fn to_run(version: EtcdVersion) -> Self {
+        let patch = StepAction::patch_spec(&json!({"version": version.to_string()}));
+        Self::harmless(format!("run etcd {version}"), patch)
     }
 
     pub(crate) fn for_reason(self, reason: &str) -> Self {

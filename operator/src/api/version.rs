@@ -238,10 +238,6 @@ impl EtcdVersion {
         self.version_fixing(EtcdBug::ForcedStartDropsAppliedEntries)
     }
 
-    pub(crate) fn may_keep_learners_in_forced_start(self) -> bool {
-        self.version_fixing(EtcdBug::ForcedStartKeepsLearners).is_some()
-    }
-
     fn check_lacks(self, bug: EtcdBug, fault: &'static str) -> Result<(), BuggyEtcdVersionError> {
         let error = |least| Err(BuggyEtcdVersionError { version: self, fault, least });
         self.version_fixing(bug).map_or(Ok(()), error)

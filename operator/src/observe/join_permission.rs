@@ -8,7 +8,7 @@
 //! Invariants: a join is never blocked after its first member was added. Error messages reveal the name of another
 //! namespace's cluster only if that namespace appears in the user's join endpoints.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{Api, Client, ResourceExt};
 
@@ -62,9 +62,9 @@ enum JoinDenied {
     )]
     PeerNotAllowed,
     #[error(
-        "an existing member's client URL is not an allowed join target. Ask the operator's \
-         administrator to add the hosts from `etcdctl member list` to allowedJoinTargets \
-         (--allowed-join-targets), or change the member's --advertise-client-urls"
+        "an existing member's client URL is not an allowed join target. If it is a loopback \
+         address, change the member's --advertise-client-urls. Otherwise, ask the operator's \
+         administrator to add its host to allowedJoinTargets (--allowed-join-targets)"
     )]
     ClientUrlNotAllowed,
 }
@@ -210,12 +210,12 @@ impl JoinPermissionChecker<'_> {
         connections: &ConnectionPool,
     ) -> Result<(), JoinDenied> {
         self.check_may_join_members(members).await?;
-        let peer_hosts: Vec<String> =
+        let mut checked_hosts: BTreeSet<String> =
             members.iter().flat_map(|it| &it.peer_urls).filter_map(|url| host_of(url)).collect();
         let client_urls: Vec<&String> = members.iter().flat_map(|it| &it.client_urls).collect();
         for url in client_urls {
             // A URL without a valid host is never dialled.
-            if host_of(url).is_some_and(|host| !peer_hosts.contains(&host)) {
+            if host_of(url).is_some_and(|host| checked_hosts.insert(host)) {
                 match self.check_endpoint_permitted(url, connections).await {
                     Err(JoinDenied::EndpointNotAllowed { .. }) => {
                         return Err(JoinDenied::ClientUrlNotAllowed);

@@ -297,14 +297,16 @@ pub struct PodView {
     pub serving_label: Option<bool>,
     /// What tools such as `kubectl rollout restart` had written to the pod template when the pod was created.
     pub restart_marks: RestartMarks,
-    /// The state of the init container of a quorum recovery, if the pod has it.
-    pub wal_commit: Option<WalCommitProgress>,
+    /// The image of the init container of a quorum recovery, if the pod has that container.
+    pub wal_commit_image: Option<String>,
+    pub wal_commit: WalCommitProgress,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum WalCommitProgress {
-    /// The container has yet to run, or has succeeded.
-    Normal,
+    #[default]
+    Pending,
+    Succeeded,
     /// The container started before the operator had released the recovery.
     FoundOnHold,
     Failed(String),
@@ -469,8 +471,8 @@ pub struct StatefulSetView {
     pub has_serving_label: bool,
     pub restart_marks: RestartMarks,
     pub claim_template: Option<ClaimView>,
-    /// Whether the pod template has the init container of a quorum recovery.
-    pub commits_wal: bool,
+    /// The image of the init container of a quorum recovery, if the pod template has that container.
+    pub wal_commit_image: Option<String>,
 }
 
 /// etcd's member list, or the reason why it is unknown.

@@ -105,10 +105,8 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         serving_label: pod.labels().get(IN_CLIENT_SERVICE_LABEL).map(|it| it == "true"),
         restart_asked: pod.annotations().contains_key(RESTART_ANNOTATION),
         restart_marks: RestartMarks::of_pod(pod),
-        wal_commit: pod
-            .annotations()
-            .get(COMMITS_WAL_ANNOTATION)
-            .map(|_| wal_commit_progress(status)),
+        wal_commit_image: pod.annotations().get(COMMITS_WAL_ANNOTATION).cloned(),
+        wal_commit: wal_commit_progress(status),
     }
 }
 
@@ -117,8 +115,8 @@ fn wal_commit_progress(status: Option<&PodStatus>) -> WalCommitProgress {
     let container = containers.find(|it| it.name == COMMIT_WAL_CONTAINER);
     let state = container.and_then(|it| it.state.as_ref());
     let waiting = state.and_then(describe_why_container_waits);
-    match container.and_then(last_exit).filter(|it| it.code != 0) {
-        _ if state.is_some_and(|it| it.running.is_some()) => WalCommitProgress::Normal,
+    match container.and_then(last_exit) {
+        Some(exit) if exit.code == 0 => WalCommitProgress::Succeeded,
         Some(exit) if exit.code == i32::from(EXIT_RECOVERY_ON_HOLD) => {
             WalCommitProgress::FoundOnHold
         }
@@ -127,7 +125,7 @@ fn wal_commit_progress(status: Option<&PodStatus>) -> WalCommitProgress {
         }
         None => waiting
             .filter(|it| is_start_problem(it))
-            .map_or(WalCommitProgress::Normal, WalCommitProgress::Failed),
+            .map_or(WalCommitProgress::Pending, WalCommitProgress::Failed),
     }
 }
 
@@ -276,7 +274,7 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         has_serving_label: labels.is_some_and(|all| all.contains_key(IN_CLIENT_SERVICE_LABEL)),
         restart_marks: RestartMarks::of_stateful_set(set),
         claim_template: claim.map(|claim| claim_view(claim, identity)),
-        commits_wal: annotations.is_some_and(|all| all.contains_key(COMMITS_WAL_ANNOTATION)),
+        wal_commit_image: annotations.and_then(|all| all.get(COMMITS_WAL_ANNOTATION).cloned()),
         asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
     }
 }

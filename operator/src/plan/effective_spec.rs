@@ -14,7 +14,7 @@ use super::{
     TemplateRepair,
     membership::{data_loss, external_members},
     pods::{fence, login, lost_ca, maintenance},
-    recovery::quorum_loss::outage_start,
+    recovery::{quorum_loss::outage_start, wal_commit},
     restore::in_place,
 };
 use crate::{
@@ -62,6 +62,9 @@ pub(crate) fn choose_effective_spec(
     observed: &Observed,
     now: Timestamp,
 ) -> SpecSourceForNewPods {
+    if wal_commit::awaits_patch_release(desired, observed) {
+        return SpecSourceForNewPods::Pending;
+    }
     let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
     let held = etcd_release_before_pending_change(desired, observed).filter(|running| {
         is_outside_window

@@ -484,8 +484,9 @@ impl Plan {
     /// Whether the pod template needs the init container of a quorum recovery.
     pub(crate) fn commits_wal(&self) -> bool {
         let mut files = self.config.iter().flat_map(BTreeMap::values);
-        files
-            .any(|it| member_config::wal_commit_stage(it) != member_config::WalCommitStage::Skipped)
+        files.any(|it| {
+            member_config::wal_commit_in_config(it).stage != member_config::WalCommitStage::Skipped
+        })
     }
 
     fn wait(waiting: Waiting) -> Self {

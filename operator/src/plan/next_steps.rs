@@ -101,7 +101,7 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         }
         Waiting::RestorePending { .. } => steps_for_failing_safety_backup(observed),
         Waiting::NotOurs(_) => Vec::from_iter(step_to_delete_objects_of_earlier_cluster(observed)),
-        Waiting::VersionRefused(error) => vec![step_to_run(error.next_possible_version())],
+        Waiting::VersionRefused(error) => vec![NextStep::to_run(error.next_possible_version())],
         Waiting::SpecRefused { .. } => {
             let dropped = patch_for_dropped_settings(desired);
             let restore = dropped.map(|it| edit("add the dropped settings to the spec again", &it));
@@ -190,10 +190,6 @@ pub(crate) fn step_to_cancel_restore() -> NextStep {
 pub(crate) fn step_to_restore_trusted_copy() -> NextStep {
     let goal = "continue with the member whose data you trust";
     NextStep::new(goal, RecentWrites, [Need::RestoredCopy.action()])
-}
-
-pub(crate) fn step_to_run(version: EtcdVersion) -> NextStep {
-    edit(format!("run etcd {version}"), &json!({"version": version.to_string()}))
 }
 
 fn step_to_start_empty(uid: &str) -> NextStep {
@@ -294,5 +290,5 @@ fn steps_for_refused_join(desired: &Desired, observed: &Observed) -> Vec<NextSte
         NextStep::harmless("let the operator check new members", Need::MetricsAccess.action())
     });
     let give_up = observed.status.cluster_id.is_none().then(step_to_drop_bootstrap);
-    [other.map(step_to_run), metrics, give_up].into_iter().flatten().collect()
+    [other.map(NextStep::to_run), metrics, give_up].into_iter().flatten().collect()
 }

@@ -160,7 +160,7 @@ fn steps_for_failing_upgrade_backup(observed: &Observed) -> Vec<NextStep> {
     }
     let repair = NextStep::harmless("complete the backup", Need::BackupStore.action());
     let running = observed.status.version.as_ref().and_then(|it| it.parse().ok());
-    [repair].into_iter().chain(running.map(next_steps::step_to_run)).collect()
+    [repair].into_iter().chain(running.map(NextStep::to_run)).collect()
 }
 
 fn step_for_unschedulable_pod(

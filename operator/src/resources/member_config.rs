@@ -11,6 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
+
 use super::tls;
 use crate::{
     agent::protocol::{FORCE_NEW_CLUSTER_LINE, RECOVERY_ON_HOLD_LINE},
@@ -24,7 +26,7 @@ use crate::{
 
 const CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const CLUSTER_STATE_NEW_LINE: &str = "initial-cluster-state: new";
-const WAL_COMMIT_COMMENT: &str = "# an init container commits the write-ahead log";
+const WAL_COMMIT_COMMENT_PREFIX: &str = "# an init container commits the log; failing since:";
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
 const CONFIG_LINE_TO_BLOCK_STARTUP: &str = "strict-reconfig-check: stopped by its user";
@@ -115,6 +117,12 @@ pub fn config_file_with_force_new_cluster(
 }
 
 /// How far a quorum recovery is with committing the survivor's write-ahead log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WalCommit {
+    pub(crate) stage: WalCommitStage,
+    pub(crate) failing_since: Option<Timestamp>,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WalCommitStage {
     /// The survivor may still have a pod without the init container, so etcd must not start.
@@ -124,27 +132,30 @@ pub(crate) enum WalCommitStage {
     Skipped,
 }
 
-/// Records `stage` in the config file of a quorum recovery.
-pub(crate) fn with_wal_commit_stage(
+/// Records `progress` in the config file of a quorum recovery.
+pub(crate) fn with_wal_commit(
     mut files: BTreeMap<String, String>,
-    stage: WalCommitStage,
+    progress: WalCommit,
 ) -> BTreeMap<String, String> {
-    let lines = match stage {
-        WalCommitStage::OnHold => format!("{WAL_COMMIT_COMMENT}\n{RECOVERY_ON_HOLD_LINE}\n"),
-        WalCommitStage::Released => format!("{WAL_COMMIT_COMMENT}\n"),
+    let since = progress.failing_since.map(|it| it.to_string()).unwrap_or_default();
+    let comment = format!("{WAL_COMMIT_COMMENT_PREFIX}{since}\n");
+    let lines = match progress.stage {
+        WalCommitStage::OnHold => format!("{comment}{RECOVERY_ON_HOLD_LINE}\n"),
+        WalCommitStage::Released => comment,
         WalCommitStage::Skipped => String::new(),
     };
     files.values_mut().for_each(|file| *file += &lines);
     files
 }
 
-pub(crate) fn wal_commit_stage(file: &str) -> WalCommitStage {
-    let has_line = |line: &str| file.lines().any(|it| it == line);
-    match (has_line(WAL_COMMIT_COMMENT), has_line(RECOVERY_ON_HOLD_LINE)) {
-        (true, true) => WalCommitStage::OnHold,
-        (true, false) => WalCommitStage::Released,
-        (false, _) => WalCommitStage::Skipped,
-    }
+pub(crate) fn wal_commit_in_config(file: &str) -> WalCommit {
+    let comment = file.lines().find_map(|it| it.strip_prefix(WAL_COMMIT_COMMENT_PREFIX));
+    let stage = match (comment, file.lines().any(|it| it == RECOVERY_ON_HOLD_LINE)) {
+        (Some(_), true) => WalCommitStage::OnHold,
+        (Some(_), false) => WalCommitStage::Released,
+        (None, _) => WalCommitStage::Skipped,
+    };
+    WalCommit { stage, failing_since: comment.and_then(|it| it.parse().ok()) }
 }
 
 /// Appends `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment to each config file.
@@ -254,7 +265,8 @@ fn config_file_with_live_settings(
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, CONFIG_LINE_TO_BLOCK_STARTUP].contains(&line)
-            || [WAL_COMMIT_COMMENT, RECOVERY_ON_HOLD_LINE].contains(&line)
+            || line == RECOVERY_ON_HOLD_LINE
+            || line.starts_with(WAL_COMMIT_COMMENT_PREFIX)
             || line.starts_with(PREVIOUS_POD_UID_COMMENT_PREFIX)
     };
     let lines = live_file.lines().filter(|line| !is_member_specific(line));

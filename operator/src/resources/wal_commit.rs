@@ -3,12 +3,12 @@
 
 use serde_json::{Value, json};
 
-use super::{placement::remove_key, pod::push_to_optional_array};
+use super::placement::remove_key;
 use crate::cluster::identity::{CONFIG_MOUNT, DATA_MOUNT};
 
-pub(crate) const COMMIT_WAL_CONTAINER: &str = "commit-wal";
+pub(crate) const COMMIT_WAL_CONTAINER: &str = "etcd-operator-commit-wal";
 
-/// The annotation of a StatefulSet and of a pod that have [`COMMIT_WAL_CONTAINER`].
+/// The annotation of a StatefulSet and of a pod that have [`COMMIT_WAL_CONTAINER`], with its image.
 pub(crate) const COMMITS_WAL_ANNOTATION: &str = "etcd.etcd.io/commits-wal";
 
 /// The operator's own image, and its pull policy.
@@ -16,29 +16,26 @@ pub(crate) type AgentImage<'a> = (&'a str, Option<&'a str>);
 
 /// Gives the pods of the StatefulSet `set` the init container, or removes it if there is no `image`.
 pub(crate) fn set_wal_commit(set: &mut Value, image: Option<AgentImage<'_>>) {
-    let template = &mut set["spec"]["template"];
-    let is_ours = |it: &Value| it["name"] == COMMIT_WAL_CONTAINER;
-    let is_present = template["metadata"]["annotations"].get(COMMITS_WAL_ANNOTATION).is_some();
-    match image {
-        Some(image) if !is_present => {
-            let container = init_container(&template["spec"]["containers"][0], image);
-            // Last, because the user's init containers may prepare the volume.
-            push_to_optional_array(&mut template["spec"]["initContainers"], container);
-            template["metadata"]["annotations"][COMMITS_WAL_ANNOTATION] = json!("true");
-        }
-        None if is_present => {
-            let all = template["spec"]["initContainers"].as_array().cloned().unwrap_or_default();
-            let others: Vec<Value> = all.into_iter().filter(|it| !is_ours(it)).collect();
-            remove_key(&mut template["spec"], "initContainers");
-            if !others.is_empty() {
-                template["spec"]["initContainers"] = json!(others);
-            }
-            remove_key(&mut template["metadata"]["annotations"], COMMITS_WAL_ANNOTATION);
-        }
-        _ => {}
+    let wanted = image.map(|(image, _)| json!(image));
+    if let Some(wanted) = &wanted {
+        set["metadata"]["annotations"][COMMITS_WAL_ANNOTATION] = wanted.clone();
     }
-    if image.is_some() {
-        set["metadata"]["annotations"][COMMITS_WAL_ANNOTATION] = json!("true");
+    let template = &mut set["spec"]["template"];
+    // A live container has the API server's defaults, so rendering it again would always be a change.
+    if template["metadata"]["annotations"].get(COMMITS_WAL_ANNOTATION) == wanted.as_ref() {
+        return;
+    }
+    let mut containers = template["spec"]["initContainers"].as_array().cloned().unwrap_or_default();
+    containers.retain(|it| it["name"] != COMMIT_WAL_CONTAINER);
+    // Last, because the user's init containers may prepare the volume.
+    containers.extend(image.map(|it| init_container(&template["spec"]["containers"][0], it)));
+    remove_key(&mut template["spec"], "initContainers");
+    if !containers.is_empty() {
+        template["spec"]["initContainers"] = json!(containers);
+    }
+    match wanted {
+        Some(image) => template["metadata"]["annotations"][COMMITS_WAL_ANNOTATION] = image,
+        None => remove_key(&mut template["metadata"]["annotations"], COMMITS_WAL_ANNOTATION),
     }
 }
 
@@ -50,7 +47,7 @@ fn init_container(etcd: &Value, (image, pull_policy): AgentImage<'_>) -> Value {
     let mut container = json!({
         "name": COMMIT_WAL_CONTAINER,
         "image": image,
-        "command": ["/operator", "agent", COMMIT_WAL_CONTAINER],
+        "command": ["/operator", "agent", "commit-wal"],
         "args": [format!("--config-file={CONFIG_MOUNT}/$(POD_NAME).yaml")],
         "env": items("env").filter(|it| it["name"] == "POD_NAME").collect::<Vec<_>>(),
         "volumeMounts": items("volumeMounts").filter(is_needed).collect::<Vec<_>>(),
@@ -79,7 +76,10 @@ mod tests {
         for spec in [with_own, without_own] {
             let template = json!({"metadata": {"annotations": {}}, "spec": spec});
             let mut set = json!({"spec": {"template": template}});
-            (0..2).for_each(|_| set_wal_commit(&mut set, Some(("operator", None))));
+            for image in ["typo", "operator", "operator"] {
+                set_wal_commit(&mut set, Some((image, None)));
+            }
+            assert!(!set.to_string().contains("typo"), "{set}");
             assert_eq!(set.to_string().matches("/operator").count(), 1, "{set}");
             set_wal_commit(&mut set, None);
             assert_eq!(set["spec"]["template"], template);

@@ -335,7 +335,8 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
     assert!(told.contains("recover-quorum=c/1"), "{told}");
     let asked = Desired { recovery_token: Some("c/1".into()), ..desired };
     observed.config = plan(&asked, &observed, NOW).config;
-    observed.stateful_set.as_mut().expect("a StatefulSet").commits_wal = true;
+    observed.stateful_set.as_mut().expect("a StatefulSet").wal_commit_image =
+        Some("operator:1".into());
     let restart = "restart the pod of member 0: the approved quorum recovery starts this member with force-new-cluster";
     assert!(audited_plan_summary(&asked, &observed).contains(restart));
     // The replacement pod reads the new configuration and is not restarted again.

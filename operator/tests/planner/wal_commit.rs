@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 use operator::{
-    observe::{Observed, WalCommitProgress},
+    observe::{Observed, PodView, StatefulSetView, WalCommitProgress},
     plan::{Action, Plan, RemovalReason, RestartReason, audit::audit, plan},
     validate::Desired,
 };
@@ -11,6 +11,7 @@ use crate::sketch::{NOW, read};
 
 const ON_HOLD: &str = "the recovery is on hold";
 const COMMITS: &str = "an init container commits";
+const AGENT_IMAGE: &str = "operator:1";
 
 fn approved(version: &str) -> (Desired, Observed) {
     read(&format!(
@@ -26,21 +27,29 @@ fn approved(version: &str) -> (Desired, Observed) {
     ))
 }
 
-/// Plans, and writes the configuration and the pod template as the operator would.
-fn reconcile(desired: &Desired, observed: &mut Observed) -> (Plan, String) {
-    let plan = plan(desired, observed, NOW);
+fn stateful_set(observed: &mut Observed) -> &mut StatefulSetView {
+    observed.stateful_set.as_mut().expect("a StatefulSet")
+}
+
+fn survivor(observed: &mut Observed) -> &mut PodView {
+    observed.pods.get_mut(&0).expect("a pod")
+}
+
+/// Plans `minutes` from now, and writes the configuration and the pod template as the operator would.
+fn reconcile(desired: &Desired, observed: &mut Observed, minutes: i64) -> (Plan, String) {
+    let plan = plan(desired, observed, NOW + SignedDuration::from_mins(minutes));
     assert_eq!(audit(desired, observed, &plan), []);
     let file = plan.config.iter().flat_map(|it| it.values()).cloned().collect::<String>();
     observed.config.clone_from(&plan.config);
-    let set = observed.stateful_set.as_mut().expect("a StatefulSet");
-    set.commits_wal = file.contains(COMMITS) && !observed.lacks_agent_image;
+    let commits = file.contains(COMMITS) && !observed.lacks_agent_image;
+    stateful_set(observed).wal_commit_image = commits.then(|| AGENT_IMAGE.into());
     (plan, file)
 }
 
 /// Gives the pod template and the pod of member 0 the init container.
 pub(super) fn add_init_container(observed: &mut Observed) {
-    observed.stateful_set.as_mut().expect("a StatefulSet").commits_wal = true;
-    observed.pods.get_mut(&0).expect("a pod").wal_commit = Some(WalCommitProgress::Normal);
+    stateful_set(observed).wal_commit_image = Some(AGENT_IMAGE.into());
+    survivor(observed).wal_commit_image = Some(AGENT_IMAGE.into());
 }
 
 fn restarts_survivor(plan: &Plan) -> bool {
@@ -50,55 +59,98 @@ fn restarts_survivor(plan: &Plan) -> bool {
     )
 }
 
-/// Gives the survivor a pod whose init container has been in the state `progress` for `minutes`.
-fn replace_pod(observed: &mut Observed, progress: WalCommitProgress, minutes: i64) {
+fn replace_pod(observed: &mut Observed, progress: WalCommitProgress) {
     observed.reports.remove(&0);
-    let pod = observed.pods.get_mut(&0).expect("a pod");
-    (pod.uid, pod.wal_commit) = ("new".into(), Some(progress));
+    add_init_container(observed);
+    let pod = survivor(observed);
+    (pod.uid, pod.wal_commit) = ("new".into(), progress);
     (pod.running, pod.joined, pod.started) = (false, false, None);
-    pod.created = Some(NOW - SignedDuration::from_mins(minutes));
+}
+
+fn failed() -> WalCommitProgress {
+    WalCommitProgress::Failed("ImagePullBackOff".into())
 }
 
 #[test]
-fn only_a_pod_with_the_init_container_can_start_with_the_flag() {
+fn only_a_pod_whose_init_container_has_yet_to_run_can_start_with_the_flag() {
     let (desired, mut observed) = approved("3.6.18");
-    let (first, file) = reconcile(&desired, &mut observed);
+    let (first, file) = reconcile(&desired, &mut observed, 0);
     assert!(file.contains(ON_HOLD) && first.action.is_none());
-    let (second, file) = reconcile(&desired, &mut observed);
+    let (second, file) = reconcile(&desired, &mut observed, 0);
     assert!(file.contains(ON_HOLD) && restarts_survivor(&second));
 
-    replace_pod(&mut observed, WalCommitProgress::FoundOnHold, 0);
-    let (released, file) = reconcile(&desired, &mut observed);
+    replace_pod(&mut observed, WalCommitProgress::Succeeded);
+    let (too_early, file) = reconcile(&desired, &mut observed, 0);
+    assert!(file.contains(ON_HOLD) && restarts_survivor(&too_early));
+
+    replace_pod(&mut observed, WalCommitProgress::FoundOnHold);
+    let (released, file) = reconcile(&desired, &mut observed, 0);
     assert!(!file.contains(ON_HOLD) && file.contains(COMMITS) && released.action.is_none());
-    assert!(restarts_survivor(&reconcile(&desired, &mut observed).0));
+    assert!(restarts_survivor(&reconcile(&desired, &mut observed, 0).0));
 }
 
 #[test]
-fn a_failing_init_container_delays_the_recovery_by_two_minutes() {
+fn a_failing_init_container_delays_the_recovery_by_two_minutes_from_its_first_failure() {
     let (desired, mut observed) = approved("3.6.18");
-    reconcile(&desired, &mut observed);
-    let failed = WalCommitProgress::Failed("ImagePullBackOff".into());
-    replace_pod(&mut observed, failed.clone(), 1);
-    let (waiting, file) = reconcile(&desired, &mut observed);
-    assert!(file.contains(COMMITS));
-    assert!(waiting.waiting.expect("a reason").to_string().contains("ImagePullBackOff"));
-
-    replace_pod(&mut observed, failed, 2);
-    let (_, file) = reconcile(&desired, &mut observed);
+    reconcile(&desired, &mut observed, 0);
+    replace_pod(&mut observed, failed());
+    for minutes in [10, 11] {
+        let (waiting, file) = reconcile(&desired, &mut observed, minutes);
+        assert!(file.contains(COMMITS));
+        assert!(waiting.waiting.expect("a reason").to_string().contains("ImagePullBackOff"));
+    }
+    let (_, file) = reconcile(&desired, &mut observed, 12);
     assert!(!file.contains(COMMITS) && !file.contains(ON_HOLD));
-    assert!(restarts_survivor(&reconcile(&desired, &mut observed).0));
+    assert!(restarts_survivor(&reconcile(&desired, &mut observed, 12).0));
+}
+
+#[test]
+fn a_policy_that_rejects_the_init_container_does_not_block_the_recovery() {
+    let reject_pod = |it: &mut Observed| {
+        it.pods.remove(&0);
+        it.reports.remove(&0);
+        it.refused_pods.insert(0, "the image is not allowed".into());
+    };
+    let reject_template = |it: &mut Observed| stateful_set(it).wal_commit_image = None;
+    for reject in [reject_pod, reject_template] {
+        let (desired, mut observed) = approved("3.6.18");
+        reconcile(&desired, &mut observed, 0);
+        for (minutes, is_on_hold) in [(0, true), (2, false)] {
+            reject(&mut observed);
+            assert_eq!(reconcile(&desired, &mut observed, minutes).1.contains(ON_HOLD), is_on_hold);
+        }
+    }
+}
+
+#[test]
+fn a_pod_with_a_wrong_agent_image_is_replaced_once_that_is_corrected() {
+    let (desired, mut observed) = approved("3.5.21");
+    reconcile(&desired, &mut observed, 0);
+    replace_pod(&mut observed, failed());
+    reconcile(&desired, &mut observed, 0);
+    assert!(!restarts_survivor(&reconcile(&desired, &mut observed, 5).0));
+    survivor(&mut observed).wal_commit_image = Some("typo".into());
+    assert!(restarts_survivor(&reconcile(&desired, &mut observed, 5).0));
 }
 
 #[test]
 fn a_release_that_drops_applied_entries_never_starts_without_the_step() {
-    for (version, must_wait) in [("3.5.21", true), ("3.5.22", false)] {
-        let (desired, mut observed) = approved(version);
-        observed.lacks_agent_image = true;
-        reconcile(&desired, &mut observed);
-        let (plan, file) = reconcile(&desired, &mut observed);
-        assert_eq!(file.contains(ON_HOLD), must_wait, "{version}");
-        assert_eq!(plan.options.iter().any(|it| it.goal == "run etcd 3.5.37"), must_wait);
-    }
+    let (old, mut observed) = approved("3.5.21");
+    let image = |version: &str| Some(format!("etcd:v{version}"));
+    observed.lacks_agent_image = true;
+    (stateful_set(&mut observed).image, survivor(&mut observed).image) =
+        (image("3.5.21"), image("3.5.21"));
+    let (waiting, file) = reconcile(&old, &mut observed, 0);
+    assert!(file.contains(ON_HOLD) && waiting.options[0].goal == "run etcd 3.5.37");
+
+    let (new, _) = approved("3.5.37");
+    let (edited, file) = reconcile(&new, &mut observed, 5);
+    assert!(file.contains(ON_HOLD) && !edited.keeps_template);
+    stateful_set(&mut observed).image = image("3.5.37");
+    let (applied, file) = reconcile(&new, &mut observed, 5);
+    assert!(file.contains(ON_HOLD) && restarts_survivor(&applied));
+    survivor(&mut observed).image = image("3.5.37");
+    assert!(!reconcile(&new, &mut observed, 5).1.contains(ON_HOLD));
 }
 
 #[test]

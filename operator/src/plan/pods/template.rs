@@ -7,7 +7,7 @@ use crate::{
 
 pub(in crate::plan) fn is_pod_outdated(desired: &Desired, pod: &PodView) -> bool {
     let is_current = pod.template.as_deref() == Some(desired.template_hash.as_str());
-    let is_from_recovery = pod.wal_commit.is_some();
+    let is_from_recovery = pod.wal_commit_image.is_some();
     !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked || is_from_recovery)
 }
 

@@ -5,4 +5,4 @@ pub(super) mod approval;
 pub(super) mod quorum_loss;
 pub(super) mod recover;
 pub(super) mod stored_revisions;
-mod wal_commit;
+pub(super) mod wal_commit;

@@ -48,7 +48,7 @@ use crate::{
         },
         quorum_size,
     },
-    resources::member_config::{self, WalCommitStage},
+    resources::member_config::{self, WalCommit, WalCommitStage},
     validate::Desired,
 };
 
@@ -91,8 +91,8 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
         let unserved = observed.status_response_by_member_id(id).is_none();
         let pod = observed.pods.get(&ordinal).filter(|_| unserved);
         let earlier = pod.map(|pod| pod.uid.as_str());
-        let stage = wal_commit::next_stage(desired, observed, ordinal, now);
-        return plan_force_new_cluster(desired, observed, (ordinal, id), earlier, stage);
+        let commit = wal_commit::next_progress(desired, observed, ordinal, now);
+        return plan_force_new_cluster(desired, observed, (ordinal, id), earlier, commit);
     }
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
@@ -170,11 +170,13 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     }
     let replicas = observed.stateful_set_replicas();
     let earlier = survivor_pod_uid_before_recovery(observed);
-    let stage = wal_commit::next_stage(desired, observed, ordinal, now);
-    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), earlier, stage);
+    let commit = wal_commit::next_progress(desired, observed, ordinal, now);
+    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), earlier, commit);
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
-        .or_else(|| restart_with_force_new_cluster(observed, (ordinal, id), earlier, stage, now))
+        .or_else(|| {
+            restart_with_force_new_cluster(observed, (ordinal, id), earlier, commit.stage, now)
+        })
         .or_else(|| restart_pod_of_dropped_member(observed, ordinal))
         .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal, now));
     Some(plan)
@@ -186,18 +188,18 @@ fn plan_force_new_cluster(
     observed: &Observed,
     (ordinal, id): (u32, u64),
     previous_pod_uid: Option<&str>,
-    stage: WalCommitStage,
+    commit: WalCommit,
 ) -> Plan {
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
     let file = member_config::config_file_with_force_new_cluster(desired, ordinal, id, recovery);
-    let file = member_config::with_wal_commit_stage(file, stage);
+    let file = member_config::with_wal_commit(file, commit);
     let config = match previous_pod_uid {
         Some(pod) => member_config::with_pre_recovery_pod_uid(file, pod),
         None => file,
     };
     let obstacle = wal_commit::describe_obstacle(desired, observed, ordinal);
-    let (obstacle, step) = obstacle.filter(|_| stage != WalCommitStage::Skipped).unzip();
+    let (obstacle, step) = obstacle.filter(|_| commit.stage != WalCommitStage::Skipped).unzip();
     let trouble = obstacle.or_else(|| observed.pods.get(&ordinal)?.not_running_reason.clone());
     let (waiting, options) =
         (Waiting::Recovering { member, trouble }, Vec::from_iter(step.flatten()));
@@ -315,8 +317,11 @@ pub(in crate::plan) fn finish_recovery(
 fn remove_learner_of_old_cluster(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
     let (ordinal, learner) = cluster.members.iter().find(|(_, it)| it.learner)?;
     let why = RemovalReason::LeftByRecovery;
-    (cluster.voter_count() == 1 && cluster.desired.version.may_keep_learners_in_forced_start())
-        .then_some(Action::RemoveMember { ordinal: *ordinal, id: learner.id, why })
+    (cluster.voter_count() == 1).then_some(Action::RemoveMember {
+        ordinal: *ordinal,
+        id: learner.id,
+        why,
+    })
 }
 
 /// After a quorum recovery, makes the kubelet refresh the surviving member's mounted configuration file. This is needed

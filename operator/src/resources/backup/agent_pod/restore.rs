@@ -176,7 +176,7 @@ fn container_to_commit_copied_wal(copy: &Value) -> Value {
     let mut commit = copy.clone();
     commit["name"] = json!(COMMIT_WAL_CONTAINER);
     let dir = format!("--data-dir={STAGING_DIR}/{COPIED_DATA_DIR_NAME}");
-    commit["args"] = json!(["agent", COMMIT_WAL_CONTAINER, dir]);
+    commit["args"] = json!(["agent", "commit-wal", dir]);
     commit
 }
 
