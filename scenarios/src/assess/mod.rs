@@ -11,6 +11,7 @@ use std::{fmt, time::Duration};
 
 use chaos::traffic::REQUEST_TIMEOUT;
 use serde::Serialize;
+use simulator::world::{CLIENT_KEEPALIVE_INTERVAL, CLIENT_KEEPALIVE_TIMEOUT};
 
 pub use self::failures::Failure;
 pub(crate) use self::improvements::candidates;
@@ -78,7 +79,7 @@ impl Measurement {
             Outcome::DataLoss
         } else if unrecovered.is_some() || !impact.manual_steps.is_empty() {
             Outcome::ManualRecovery
-        } else if outage > longest_election(manifest)
+        } else if outage > longest_failover(manifest, failure)
             || impact.has_lost_quorum && outage > MIN_OUTAGE_WITHOUT_QUORUM
         {
             Outcome::Outage
@@ -115,10 +116,18 @@ impl Measurement {
 }
 
 /// Returns the longest pause of writes that an election explains. Followers wait for up to twice the election timeout.
-/// A client waits for its request to time out, and may then connect to the failed member once more.
-fn longest_election(manifest: &Manifest) -> Duration {
+/// A client waits for its request to time out, and may then connect to the failed member once more. If that member's
+/// node is off, only the keepalive ends the connection, and all writers may have been connected to it.
+fn longest_failover(manifest: &Manifest, failure: Failure) -> Duration {
     let timeout = manifest.input.spec["options"]["electionTimeoutMs"].as_u64();
-    2 * timeout.map_or(DEFAULT_ELECTION_TIMEOUT, Duration::from_millis) + 2 * REQUEST_TIMEOUT
+    let election = 2 * timeout.map_or(DEFAULT_ELECTION_TIMEOUT, Duration::from_millis);
+    let keepalive = match failure {
+        Failure::NodeOutage | Failure::ZoneOutage => {
+            CLIENT_KEEPALIVE_INTERVAL + CLIENT_KEEPALIVE_TIMEOUT
+        }
+        _ => Duration::ZERO,
+    };
+    election.max(keepalive) + 2 * REQUEST_TIMEOUT
 }
 
 /// One row of the table: the worst run of a failure.

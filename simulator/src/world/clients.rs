@@ -108,7 +108,11 @@ pub(super) async fn dial_etcd(
     build_etcd_client(channel, counter, hook).await
 }
 
-/// Like [`dial_etcd`], but with the keepalive that `docs/operator/connect.md` gives to applications.
+/// The keepalive that `docs/operator/connect.md` gives to applications.
+pub const CLIENT_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+pub const CLIENT_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Like [`dial_etcd`], but with the keepalive of applications.
 pub(super) async fn dial_etcd_as_application(
     connector: Connector,
     host: &str,
@@ -118,8 +122,8 @@ pub(super) async fn dial_etcd_as_application(
 ) -> Result<Client, Error> {
     let connector = connector.with_timeout(CONNECT_TIMEOUT).with_tls(tls.cloned());
     let endpoint = member_endpoint(host, port, tls.is_some())?
-        .http2_keep_alive_interval(Duration::from_secs(10))
-        .keep_alive_timeout(Duration::from_secs(3));
+        .http2_keep_alive_interval(CLIENT_KEEPALIVE_INTERVAL)
+        .keep_alive_timeout(CLIENT_KEEPALIVE_TIMEOUT);
     build_etcd_client(endpoint.connect_with_connector(connector).await?, counter, None).await
 }
 

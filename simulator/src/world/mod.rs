@@ -61,6 +61,7 @@ use crate::{
     s3::S3,
     trace::Trace,
 };
+pub use clients::{CLIENT_KEEPALIVE_INTERVAL, CLIENT_KEEPALIVE_TIMEOUT};
 pub use interceptor::{
     CallDestination, InjectedError, InterceptDecision, OutgoingCall, OutgoingCallInterceptor,
     WatchRewriter,

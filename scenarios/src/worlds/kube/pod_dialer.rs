@@ -47,11 +47,10 @@ pub(crate) struct ConnectionTimeouts {
     pub(crate) keep_alive_reply: Duration,
 }
 
-/// The keepalive is that of `docs/operator/connect.md`.
 const CLIENT_TIMEOUTS: ConnectionTimeouts = ConnectionTimeouts {
     connect: CONNECT_TIMEOUT,
-    keep_alive: Duration::from_secs(10),
-    keep_alive_reply: Duration::from_secs(3),
+    keep_alive: simulator::world::CLIENT_KEEPALIVE_INTERVAL,
+    keep_alive_reply: simulator::world::CLIENT_KEEPALIVE_TIMEOUT,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
