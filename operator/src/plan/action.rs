@@ -169,6 +169,16 @@ pub enum RemovalReason {
 }
 
 impl RemovalReason {
+    /// Returns a relative clause that says what is wrong with the learner.
+    fn describe_learner(self) -> Option<&'static str> {
+        match self {
+            Self::LearnerTimedOut => Some("which did not start or catch up in time"),
+            Self::LearnerUnverified => Some("whose data may be corrupt"),
+            Self::LeftByRecovery => Some("which is from before the quorum recovery"),
+            _ => None,
+        }
+    }
+
     /// Whether the operator chose the moment, as opposed to repairing something.
     pub(super) fn is_planned(self) -> bool {
         matches!(self, Self::ScaleDown | Self::VolumeOutdated | Self::Misplaced)
@@ -383,14 +393,8 @@ impl Action {
             Self::RemoveMember { why: RemovalReason::ScaleDown, .. } => {
                 write!(f, "remove member {member}")
             }
-            Self::RemoveMember { why: RemovalReason::LearnerTimedOut, .. } => {
-                write!(f, "remove learner {member}, which did not start or catch up in time")
-            }
-            Self::RemoveMember { why: RemovalReason::LearnerUnverified, .. } => {
-                write!(f, "remove learner {member}, whose data may be corrupt")
-            }
-            Self::RemoveMember { why: RemovalReason::LeftByRecovery, .. } => {
-                write!(f, "remove learner {member}, which is from before the quorum recovery")
+            Self::RemoveMember { why, .. } if why.describe_learner().is_some() => {
+                write!(f, "remove learner {member}, {}", why.describe_learner().unwrap_or_default())
             }
             Self::RemoveMember { why: RemovalReason::LearnerHasRemovedId, .. } => write!(
                 f,
