@@ -77,14 +77,6 @@ jobs:
       - uses: ./.github/actions/merge
         with: {program: bin/scenarios}
 
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v7
-      - uses: Swatinem/rust-cache@v2
-      - run: rustup toolchain install 1.90 --profile minimal && cargo +1.90 check --workspace
-
   kind:
     needs: build
     runs-on: ubuntu-24.04

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use rand::RngCore;
+use rand::Rng;
 use simulator::{
     determinism::{Simulation, real_monotonic_time, simulate},
     net::{HostId, HostKillMode, Net},

@@ -39,7 +39,7 @@ pub(super) fn enter_network_namespace() -> io::Result<()> {
     Builder::new_current_thread().enable_io().build()?.block_on(async {
         let (connection, netlink, _) = rtnetlink::new_connection()?;
         tokio::spawn(connection);
-        let loopback = LinkUnspec::new_with_index(LOOPBACK_INTERFACE_INDEX).up().build();
+        let loopback = LinkUnspec::new_with_ifindex(LOOPBACK_INTERFACE_INDEX).up().build();
         netlink.link().set(loopback).execute().await.map_err(io::Error::other)
     })
 }

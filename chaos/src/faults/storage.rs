@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use super::{
     DEFAULT_FAULT_DEFINITION, FaultDefinition, FaultLocation, pods::kill_if_running, ready_future,
@@ -112,7 +112,7 @@ fn remove_random_backup_object(fault: &ActiveFault) -> WorldResult<Option<Backup
 
 /// Picks a random file in the backup store. Each file type is equally likely, even though log files far outnumber
 /// snapshots.
-fn choose_backup_object(pods: &PodAccess, random: &mut impl Rng) -> Option<BackupStoreFile> {
+fn choose_backup_object(pods: &PodAccess, random: &mut impl RngExt) -> Option<BackupStoreFile> {
     let objects = pods.list_backup_store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&BackupStoreFile>> = BTreeMap::new();
     for object in &objects {

@@ -3,7 +3,7 @@
 use std::{iter, sync::Arc};
 
 use chaos::{faults::Fault, mutants::PlantedBug};
-use rand::Rng;
+use rand::RngExt;
 use simulator::determinism::Seed;
 
 use super::{

@@ -6,7 +6,7 @@
 //! Invariant: every generated scenario is valid, and a correct operator passes it (see [`super::fairness`]).
 
 use chaos::faults::Fault;
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{
     determinism::Seed,
     kubernetes::{

@@ -1,7 +1,7 @@
 //! Generates scenarios for the cluster of a user's manifest. They inject faults, and never edit the spec.
 
 use chaos::faults::Fault;
-use rand::Rng;
+use rand::RngExt;
 use simulator::determinism::Seed;
 
 use super::{generator::ScenarioGenerator, swarm::FaultGenerator, unscripted};

@@ -4,7 +4,7 @@
 
 use chaos::targeting::FaultDamageKind;
 use operator::cluster::identity::ALLOW_JOIN_ANNOTATION;
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use crate::{

@@ -5,7 +5,7 @@
 //! step's faults are healed.
 
 use chaos::Span;
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 
 use super::generator::{CONVERGE_TIMEOUT_MS, remove_stable_size_expectations};
 use crate::scenario::{

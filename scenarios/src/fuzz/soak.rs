@@ -4,7 +4,7 @@
 //! A seed always gives the same episodes. Each episode uses a new random subset of the fault kinds.
 
 use chaos::faults::Fault;
-use rand::Rng;
+use rand::RngExt;
 use simulator::determinism::Seed;
 
 use super::{generator::ScenarioGenerator, swarm::FaultGenerator, unscripted};

@@ -199,7 +199,7 @@ mod tests {
         PbAlarmRequest, PbAuthUserAddRequest, PbCompactionRequest, PbDeleteRequest,
         PbLeaseGrantRequest, PbPutRequest,
     };
-    use sha2::{Digest as _, Sha256};
+    use sha2::Sha256;
 
     use super::*;
     use crate::{

@@ -9,7 +9,7 @@ use chaos::{
     faults::{Fault, ScheduledFault},
     targeting::{FaultTarget, FaultTrigger},
 };
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     ScenarioGenerator, condition_expectation, expect_in_time, push_heal, wait_instruction,

@@ -3,7 +3,7 @@
 //! Invariants: the generator's own record of the spec is updated with every edit. A step that makes a bad edit, such as
 //! the nonexistent image, also reverts it.
 
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use super::{ScenarioGenerator, wait_instruction};
 use crate::scenario::{

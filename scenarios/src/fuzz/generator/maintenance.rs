@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     ScenarioGenerator, disasters::expect_status_contains, expect_in_time, push_heal,

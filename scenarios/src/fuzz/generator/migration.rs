@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 
 use super::{
     ScenarioGenerator, disasters::expect_status_contains, push_heal,

@@ -16,7 +16,7 @@ use chaos::{
     faults::{Fault, FaultLocation, RUN_OTHER_OPERATOR_VERSION, ScheduledFault},
     targeting::{FaultTarget, FaultTrigger},
 };
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 pub(super) use self::migration::randomize_join_settings;

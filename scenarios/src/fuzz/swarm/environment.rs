@@ -2,7 +2,7 @@
 //!
 //! Each seed changes only about half of the settings. If all were changed, one could mask the effect of another.
 
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use crate::scenario::{ScenarioInfrastructure, Span};

@@ -15,7 +15,7 @@ use chaos::{
     faults::{Fault, ScheduledFault},
     targeting::{AwaitedClusterState, FaultTarget, FaultTrigger, OperatorCall, TargetRole},
 };
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use self::unscripted::UnscriptedFaultPicker;

@@ -7,7 +7,7 @@ use chaos::{
     faults::{Fault, FaultLocation},
     targeting::{FaultDamageKind, FaultTarget, OperatorCall, TargetRole},
 };
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
 use super::{draw_log_uniform, with_random_amount};

@@ -1,7 +1,7 @@
 //! Generates the end of an unscripted scenario: one of three [`Ending`]s, and then the final checks.
 
 use chaos::targeting::{FaultDamageKind, FaultTarget};
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 
 use super::{UnscriptedGenerator, span_from_secs};
 use crate::{

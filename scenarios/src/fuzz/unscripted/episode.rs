@@ -4,7 +4,7 @@
 //! follow can therefore ignore it.
 
 use chaos::{faults::Fault, json_path};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 use simulator::determinism::Seed;
 

@@ -18,7 +18,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use chaos::{faults::Fault, targeting::FaultDamageKind};
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 use self::{ending::Ending, spec::SpecGenerator};

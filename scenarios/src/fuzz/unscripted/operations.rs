@@ -4,7 +4,7 @@ use chaos::{
     faults::{Fault, FaultLocation, ScheduledFault},
     targeting::{FaultDamageKind, FaultTarget, FaultTrigger, TargetRole},
 };
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use super::{
     UnscriptedGenerator, choose_weighted, choose_weighted_subset, requests_backup, span_from_secs,

@@ -2,7 +2,7 @@
 //! prefix puts the cluster in a state that random operations rarely reach.
 
 use chaos::faults::Fault;
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 
 use super::{UnscriptedGenerator, spec::SpecGenerator};
 use crate::{

@@ -8,7 +8,7 @@ use chaos::{
     targeting::FaultTarget,
 };
 use operator::cluster::identity::RESTORE_ANNOTATION;
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 

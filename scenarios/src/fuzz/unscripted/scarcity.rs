@@ -1,6 +1,6 @@
 //! Draws what a real Kubernetes cluster is short of: room on the nodes, nodes in a zone, and local volumes.
 
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 use simulator::kubernetes::control_plane::VolumeTopology;
 

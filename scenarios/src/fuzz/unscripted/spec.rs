@@ -2,7 +2,7 @@
 //! `inputs/table.yaml`.
 
 use chaos::json_path;
-use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::SmallRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 use super::{choose_weighted, choose_weighted_subset};

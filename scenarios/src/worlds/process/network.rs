@@ -14,7 +14,7 @@ use std::{
 use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns, unshare};
 use rtnetlink::{
-    Handle, LinkUnspec, LinkVeth, RouteMessageBuilder,
+    Handle, LinkUnspec, LinkVeth, RouteMessageBuilder, RuleMessageBuilder,
     packet_route::{route::RouteScope, rule::RuleAction},
 };
 
@@ -48,7 +48,7 @@ impl PodNetwork {
         let link = self.link;
         with_netlink(None, async |netlink| {
             let index = link_index(&netlink, &link).await?;
-            netlink.link().del(index).execute().await
+            netlink.link().del_ifindex(index).execute().await
         })
     }
 
@@ -74,7 +74,7 @@ pub(super) fn init_sandbox_network() -> io::Result<()> {
         make_room_for_drop_rules(&netlink).await?;
         // On loopback, every address in the prefix becomes local.
         for (address, prefix) in [(POD_GATEWAY_IP, 24), (CLUSTER_DNS_IP, 32)] {
-            netlink.address().add(LOOPBACK_INDEX, address.into(), prefix).execute().await?;
+            netlink.address().add_ip(LOOPBACK_INDEX, address.into(), prefix).execute().await?;
         }
         Ok(())
     })
@@ -97,9 +97,9 @@ pub(super) fn create_pod_network(interface_suffix: u64, ip: Ipv4Addr) -> io::Res
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
         make_room_for_drop_rules(&netlink).await?;
         let index = link_index(&netlink, &inner).await?;
-        let eth0 = LinkUnspec::new_with_index(index).name("eth0").up();
+        let eth0 = LinkUnspec::new_with_ifindex(index).name("eth0").up();
         netlink.link().set(eth0.build()).execute().await?;
-        netlink.address().add(index, ip.into(), 32).execute().await?;
+        netlink.address().add_ip(index, ip.into(), 32).execute().await?;
         let gateway = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(POD_GATEWAY_IP, 32);
         let gateway = gateway.output_interface(index).scope(RouteScope::Link);
         netlink.route().add(gateway.build()).execute().await?;
@@ -117,7 +117,7 @@ pub(super) fn create_net_namespace_for_all_cluster_ips<T: Send>(
     let namespace = create_empty_net_namespace()?;
     let sockets = with_netlink(Some(&namespace), async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
-        netlink.address().add(LOOPBACK_INDEX, CLUSTER_DNS_IP.into(), 8).execute().await?;
+        netlink.address().add_ip(LOOPBACK_INDEX, CLUSTER_DNS_IP.into(), 8).execute().await?;
         Ok(listen())
     })??;
     Ok((namespace, sockets))
@@ -134,12 +134,13 @@ pub(super) fn set_packets_dropped(
     are_dropped: bool,
 ) -> io::Result<()> {
     let changed = with_netlink(receiver.map(|it| &it.namespace), async |netlink| {
-        let rule = netlink.rule().add().v4().source_prefix(from, 32).destination_prefix(to, 32);
-        let mut rule = rule.priority(DROP_RULE_PRIORITY).action(RuleAction::Blackhole);
+        let rule = RuleMessageBuilder::<Ipv4Addr>::new().priority(DROP_RULE_PRIORITY);
+        let rule = rule.source_prefix(from, 32).destination_prefix(to, 32);
+        let rule = rule.action(RuleAction::BlackHole).build();
         if are_dropped {
-            rule.execute().await
+            netlink.rule().add(rule).execute().await
         } else {
-            netlink.rule().del(rule.message_mut().clone()).execute().await
+            netlink.rule().del(rule).execute().await
         }
     });
     match changed {
@@ -153,13 +154,16 @@ pub(super) fn set_packets_dropped(
 
 /// Moves the routing rule that delivers local packets behind the rules of [`set_packets_dropped`]. Linux puts it first.
 async fn make_room_for_drop_rules(netlink: &Handle) -> Result<(), rtnetlink::Error> {
-    let local = || netlink.rule().add().v4().table_id(LOCAL_TABLE).action(RuleAction::ToTable);
-    local().priority(DROP_RULE_PRIORITY + 1).execute().await?;
-    netlink.rule().del(local().priority(0).message_mut().clone()).execute().await
+    let local = |priority| {
+        let rule = RuleMessageBuilder::<Ipv4Addr>::new().priority(priority);
+        rule.table_id(LOCAL_TABLE).action(RuleAction::ToTable).build()
+    };
+    netlink.rule().add(local(DROP_RULE_PRIORITY + 1)).execute().await?;
+    netlink.rule().del(local(0)).execute().await
 }
 
 async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Error> {
-    netlink.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await
+    netlink.link().set(LinkUnspec::new_with_ifindex(index).up().build()).execute().await
 }
 
 async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
@@ -169,7 +173,7 @@ async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(),
 }
 
 async fn link_index(netlink: &Handle, name: &str) -> Result<u32, rtnetlink::Error> {
-    let mut found = netlink.link().get().match_name(name.to_owned()).execute();
+    let mut found = netlink.link().dump().match_name(name).execute();
     let link = found.try_next().await?.ok_or(rtnetlink::Error::RequestFailed)?;
     Ok(link.header.index)
 }

@@ -3,7 +3,7 @@
 //! Invariants: delays are drawn from the control plane's own seeded RNG, so runs are reproducible.
 
 use jiff::SignedDuration;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DelayRange {

@@ -38,7 +38,7 @@ impl fmt::Display for Seed {
 
 #[cfg(test)]
 mod tests {
-    use rand::RngCore;
+    use rand::Rng;
 
     use super::*;
 

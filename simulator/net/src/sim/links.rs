@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 use tokio::time::Instant;
 use turmoil_net::{Packet, Transport};
 

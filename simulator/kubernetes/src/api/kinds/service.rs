@@ -8,7 +8,7 @@ mod validation;
 use std::{collections::BTreeSet, ops::Range};
 
 use jiff::Timestamp;
-use rand::{Rng, rngs::SmallRng};
+use rand::{RngExt, rngs::SmallRng};
 use serde_json::{Value, json};
 
 use self::validation::{validate, validate_status, validate_update};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jiff::SignedDuration;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     list::revision_too_large_error,

@@ -22,7 +22,7 @@ use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use serde_json::Value;
 
 pub(super) use self::matching::AdmissionRequest;
