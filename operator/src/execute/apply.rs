@@ -189,7 +189,10 @@ impl Executor<'_> {
         }
         if let Some(replicas) = plan.replicas {
             let deletes_pvcs = desired.retention == RetentionPolicy::Delete;
-            if self.is_claim_template_too_small(plan, live) || deletes_pvcs {
+            // The template keeps its owner after a change to `Retain`.
+            let has_owner = first_volume_claim_template(live)
+                .is_some_and(|it| !it.owner_references().is_empty());
+            if self.is_claim_template_too_small(plan, live) || deletes_pvcs || has_owner {
                 self.create_missing_pvcs(plan, live, membership).await?;
             }
             // On a slow API server, the writes above take seconds.
@@ -381,7 +384,7 @@ impl Executor<'_> {
     }
 
     /// Creates the missing PVCs of current members. This is not left to the StatefulSet controller, whose PVCs could be
-    /// too small or lack the owner reference.
+    /// too small or have the wrong owner.
     async fn create_missing_pvcs(
         &self,
         plan: &Plan,

@@ -203,9 +203,22 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
             // would delete all data.
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
             "template": pod::member_pod_template(desired),
-            "volumeClaimTemplates": [claim_template(desired, identity.data_volume_name(), volume_size)],
+            "volumeClaimTemplates": [claim_template_with_owner(desired, volume_size)],
         },
     })
+}
+
+/// Renders the StatefulSet's volume claim template. The garbage collector may delete a PVC before the StatefulSet, whose
+/// controller then recreates the PVC. With the retention policy `Delete`, the owner in the template deletes that one too.
+fn claim_template_with_owner(desired: &Desired, size: &Quantity) -> Value {
+    let mut template = json!(claim_template(desired, desired.identity.data_volume_name(), size));
+    if desired.retention == RetentionPolicy::Delete {
+        let mut owner = owner_reference(desired);
+        // The StatefulSet controller may lack the permission to block the deletion of an EtcdCluster.
+        owner["blockOwnerDeletion"] = json!(false);
+        template["metadata"]["ownerReferences"] = json!([owner]);
+    }
+    template
 }
 
 /// Renders a PVC for the operator to create directly, rather than through the StatefulSet. The owner reference is set
