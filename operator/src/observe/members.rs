@@ -61,7 +61,9 @@ pub(crate) async fn observe_etcd_members(
     }
     observed.discard_status_of_split_brain_member();
     observed.membership = fetch_membership(&observed, dial, connections).await;
-    while foreign_cluster::discard_reports_from_unrelated_cluster(identity, &mut observed) {
+    while foreign_cluster::discard_reports_from_unrelated_cluster(identity, &mut observed)
+        || observed.discard_status_of_survivor_in_own_cluster(identity)
+    {
         observed.membership = fetch_membership(&observed, dial, connections).await;
     }
     foreign_cluster::discard_foreign_status_of_exited_pods(&mut observed);

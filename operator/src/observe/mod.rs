@@ -24,6 +24,7 @@ mod nodes;
 mod packed;
 mod predecessor;
 mod queries;
+mod repeated_recovery;
 mod restart_marks;
 mod retained_claims;
 mod seeds;

@@ -124,6 +124,8 @@ pub enum RestartReason {
     ForceNewCluster,
     /// The member ran with `force-new-cluster` and must restart without the flag.
     RecoveryOver,
+    /// The survivor of a quorum recovery was removed, and its pod may still have the file with `force-new-cluster`.
+    SurvivorRemoved,
     /// The container was killed and is in the kubelet's restart back-off.
     HeldBack,
     /// The member stays leaderless after a network partition, because its connections to its peers are stuck.
@@ -243,7 +245,10 @@ impl RestartReason {
     }
 
     fn may_lack_member(self) -> bool {
-        matches!(self, Self::VolumeGone | Self::Displacing | Self::NodeUnreachable)
+        matches!(
+            self,
+            Self::VolumeGone | Self::Displacing | Self::NodeUnreachable | Self::SurvivorRemoved
+        )
     }
 
     #[must_use]
@@ -253,7 +258,7 @@ impl RestartReason {
             Self::Requested => "PodRestarted",
             Self::Fenced => "MemberFenced",
             Self::Released => "MemberReleased",
-            Self::EarlierMember => "StalePodRestarted",
+            Self::EarlierMember | Self::SurvivorRemoved => "StalePodRestarted",
             Self::VolumeGone => "PodWithoutVolumeRestarted",
             Self::ForceNewCluster => "RecoveryStarted",
             Self::RecoveryOver => "RecoveryFinished",
@@ -288,6 +293,9 @@ impl fmt::Display for RestartReason {
             }
             Self::RecoveryOver => {
                 "the quorum recovery is done and etcd no longer needs the force-new-cluster flag"
+            }
+            Self::SurvivorRemoved => {
+                "its member was removed, and could restart with force-new-cluster"
             }
             Self::HeldBack => {
                 "its container was killed, and a new pod avoids the kubelet's restart back-off"

@@ -189,11 +189,14 @@ fn restart_preconditions(
     // A quorum recovery restarts the pod even if its node is cordoned.
     let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver)
         // These pods need no node afterwards.
-        || matches!(why, RestartReason::NodeUnreachable | RestartReason::Displacing);
+        || matches!(why, RestartReason::NodeUnreachable | RestartReason::Displacing | RestartReason::SurvivorRemoved);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     let is_volume_gone = why == RestartReason::VolumeGone;
-    let relies_on_pvc = is_outdated || (observed.is_pvc_intact(ordinal) && !is_volume_gone);
+    let relies_on_pvc = is_outdated
+        || (observed.is_pvc_intact(ordinal)
+            && !is_volume_gone
+            && why != RestartReason::SurvivorRemoved);
     vec![
         last_copy::voter_making_pod_deletion_safe(observed, ordinal).map(Precondition::KeepsVolume),
         is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),

@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use operator::{
     api::EtcdClusterStatus,
     execute::ActionOutcome,
-    observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView},
+    observe::{ClaimView, DroppedMemberDataRetention, Membership, Observed, PodView},
     plan::{Action, Precondition, RestartReason, Task, audit::audit, plan},
     report,
     validate::Desired,
@@ -223,6 +223,45 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
     ));
     observed.pods.get_mut(&0).expect("a pod").refreshed = true;
     assert_eq!(audited_action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
+}
+
+#[test]
+fn the_pod_of_a_replaced_survivor_is_deleted_before_any_other_step() {
+    let (desired, mut observed) =
+        read("want 3 on 3.5.21 bootstrapped\n recovered 1\n demo-0 leader\n demo-2 voter\n pod 1");
+    observed.pods.get_mut(&1).expect("a pod").refreshed = true;
+    let action = audited_action(&desired, &observed);
+    let why = RestartReason::SurvivorRemoved;
+    assert_eq!(
+        action,
+        Some(Action::RestartPod { ordinal: 1, uid: observed.pods[&1].uid.clone(), why })
+    );
+}
+
+#[test]
+fn a_survivor_that_forces_a_second_new_cluster_is_not_followed() {
+    let is_ignored = |change: fn(&mut Observed)| {
+        let (desired, mut observed) = read(
+            "want 3 on 3.5.21 bootstrapped
+             recovered 1
+             demo-0 leader recovery-1
+             demo-1 voter",
+        );
+        let Membership::Known { members, .. } = &mut observed.membership else { unreachable!() };
+        members.truncate(1);
+        change(&mut observed);
+        let is_ignored = observed.discard_status_of_survivor_in_own_cluster(&desired.identity);
+        assert_eq!(observed.status_response_by_ordinal(0).is_none(), is_ignored);
+        is_ignored
+    };
+    assert!(is_ignored(|_| {}), "a voter that joined later still runs");
+    assert!(!is_ignored(|it| it.status.recoveries = 0), "this is the first start with the flag");
+    assert!(!is_ignored(|it| drop(it.reports.remove(&1))), "the other voter was removed");
+    let remove_survivor = |it: &mut Observed| {
+        it.status.members.remove(0);
+        it.reports.remove(&1);
+    };
+    assert!(is_ignored(remove_survivor));
 }
 
 #[test]

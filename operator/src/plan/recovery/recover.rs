@@ -274,7 +274,7 @@ pub(in crate::plan) fn finish_recovery(
     now: Timestamp,
 ) -> PlannerRuleOutcome {
     let Some((ordinal, id, _)) = find_force_new_cluster_member(cluster) else {
-        return PlannerRuleOutcome::Settled;
+        return PlannerRuleOutcome::from(delete_pod_of_removed_survivor(cluster));
     };
     let member = cluster.desired.identity.member_name(ordinal);
     if would_pod_deletion_lose_data(cluster.desired, cluster.observed, ordinal) {
@@ -311,6 +311,18 @@ pub(in crate::plan) fn finish_recovery(
         return PlannerRuleOutcome::Settled;
     }
     PlannerRuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
+}
+
+/// Deletes the pod of a survivor that was replaced instead of restarted. A removed member exits, and the kubelet restarts
+/// its container at once. The kubelet cannot refresh the files of a pod whose PVC is gone, so etcd would apply
+/// `force-new-cluster` again and accept writes as a second cluster.
+fn delete_pod_of_removed_survivor(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
+    let observed = cluster.observed;
+    let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
+        pod.refreshed && !pod.terminating && !cluster.members.contains_key(ordinal)
+    })?;
+    action_to_restart_pod(observed, *ordinal, RestartReason::SurvivorRemoved)
+        .filter(|_| observed.status.recoveries > 0)
 }
 
 /// Some etcd releases keep a learner across `force-new-cluster`. Its log can differ from the survivor's at the same term.

@@ -1,0 +1,41 @@
+//! Ignores the survivor of a quorum recovery if it has applied `force-new-cluster` a second time.
+//!
+//! A survivor whose PVC was deleted keeps its pod, and with it perhaps a mounted file that still has the flag. If its
+//! container restarts, it leads a cluster of one with the real cluster's ID, and lacks that cluster's later writes.
+
+use super::{Observed, parse_member_id};
+use crate::cluster::identity::ClusterIdentity;
+
+const REPEATED_RECOVERY_MESSAGE: &str =
+    "the member has restarted with force-new-cluster, and has formed a cluster of its own";
+
+impl Observed {
+    /// If the member list comes from such a survivor, replaces that member's status response with an error and returns
+    /// `true`. The caller must then read the member list again.
+    pub fn discard_status_of_survivor_in_own_cluster(
+        &mut self,
+        identity: &ClusterIdentity,
+    ) -> bool {
+        let Some(survivor) = self.survivor_in_own_cluster(identity) else { return false };
+        let mut reports = self.reports.iter_mut();
+        let found = reports.find(|(_, it)| it.as_ref().is_ok_and(|it| it.member_id == survivor));
+        let Some((ordinal, report)) = found else { return false };
+        *report = Err(REPEATED_RECOVERY_MESSAGE.to_owned());
+        self.databases.remove(ordinal);
+        true
+    }
+
+    fn survivor_in_own_cluster(&self, identity: &ClusterIdentity) -> Option<u64> {
+        let [survivor] = self.membership.members()? else { return None };
+        let recovery = identity.parse_recovery_number_from_name(&survivor.name)?;
+        let was_removed = self.member_status_by_id(survivor.id).is_none();
+        // The status that counts a recovery lists only its survivor, so any other voter has joined since. A voter
+        // that the operator has removed stops responding.
+        let voters = self.status.members.iter().filter(|it| !it.learner);
+        let has_left_voter_behind = voters
+            .filter_map(|it| parse_member_id(&it.id))
+            .any(|id| id != survivor.id && self.status_response_by_member_id(id).is_some());
+        let is_counted = recovery <= self.status.recoveries;
+        (is_counted && (was_removed || has_left_voter_behind)).then_some(survivor.id)
+    }
+}
