@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "48"
+    etcd.etcd.io/crd-revision: "49"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1346,7 +1346,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   imagePullSecrets:
-                    description: Secrets for pulling the etcd image. A list.
+                    description: >-
+                      Secrets for pulling the etcd image and, in a quorum recovery, the operator's
+                      image. A list.
                     items:
                       description: An object.
                       properties:
@@ -1693,7 +1695,9 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   issuerRef:
-                    description: cert-manager issuer that signs the server certificate. An object.
+                    description: >-
+                      cert-manager issuer that signs the server certificate. To stop using it, set
+                      this field to false. An object.
                     nullable: true
                     properties:
                       group:
@@ -1716,7 +1720,8 @@ spec:
                   secretRef:
                     description: |-
                       Secret with the server certificate, in cert-manager's layout: `tls.crt`, `tls.key` and, unless clients already
-                      trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster. An object.
+                      trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster. To return to that, set this
+                      field to false. An object.
                     nullable: true
                     properties:
                       name:

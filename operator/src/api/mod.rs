@@ -110,7 +110,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 48;
+pub(crate) const CRD_REVISION: u32 = 49;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {

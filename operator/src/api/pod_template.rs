@@ -66,7 +66,7 @@ pub struct PodTemplate {
     #[schemars(schema_with = "schema::security_context_schema")]
     pub security_context: Option<PodSecurityContext>,
 
-    /// Secrets for pulling the etcd image.
+    /// Secrets for pulling the etcd image and, in a quorum recovery, the operator's image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::image_pull_secrets_schema")]
     pub image_pull_secrets: Vec<LocalObjectReference>,

@@ -25,11 +25,12 @@ pub struct TlsOptions {
     pub dns_names: Vec<String>,
 
     /// Secret with the server certificate, in cert-manager's layout: `tls.crt`, `tls.key` and, unless clients already
-    /// trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster.
+    /// trust the CA, `ca.crt`. By default, the operator creates a CA for each cluster. To return to that, set this
+    /// field to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretReference>,
 
-    /// cert-manager issuer that signs the server certificate.
+    /// cert-manager issuer that signs the server certificate. To stop using it, set this field to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerReference>,
 
