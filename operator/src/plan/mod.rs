@@ -107,7 +107,8 @@ pub struct Plan {
     pub template_repairs: BTreeSet<TemplateRepair>,
     /// Where the scheduler should put the next new member.
     pub preferred_place: PreferredPlace,
-    /// The progress of the membership change, for the status. Meaningful only while the membership is known.
+    /// The progress of the membership change, for the status. Meaningful only while the membership is known, or
+    /// volumes are being seeded.
     pub membership_change: Option<MembershipChange>,
     /// Whether the volumes are being shrunk: new PVCs get the size in the spec instead of the larger existing size.
     pub shrinks_volumes: bool,

@@ -31,7 +31,7 @@ pub(super) fn membership_change(
         return goal();
     }
     let Some(members) = observed.membership.members() else {
-        return recorded.filter(|_| desired.size > 0).cloned();
+        return plan.membership_change.as_ref().or(recorded).filter(|_| desired.size > 0).cloned();
     };
     let is_short = members.len() < desired.size as usize;
     plan.membership_change.clone().or_else(|| goal().filter(|_| is_short))

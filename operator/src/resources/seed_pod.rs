@@ -99,6 +99,8 @@ pub struct InitialCluster {
     /// etcd's `initial-cluster-token`, from which it derives all IDs.
     token: String,
     pub(crate) limit: Option<InitialMemberLimit>,
+    /// Nodes whose kubelet did not start a seed pod.
+    failed_nodes: Vec<String>,
 }
 
 impl InitialCluster {
@@ -118,12 +120,17 @@ impl InitialCluster {
         // directories of an earlier attempt are not reused. They may be incomplete, or have another member list or etcd
         // version.
         let token = if is_first { uid.clone() } else { format!("{uid}-{members}-{spec}") };
-        Self { members, token, limit }
+        Self { members, token, limit, failed_nodes: Vec::new() }
+    }
+
+    pub(crate) fn avoiding(self, failed_nodes: Vec<String>) -> Self {
+        Self { failed_nodes, ..self }
     }
 
     /// Returns the initial membership of a new EtcdCluster that is restored from a backup.
     pub(crate) fn for_restore_from_backup(identity: &ClusterIdentity, backup: &str) -> Self {
-        Self { members: 1, token: identity.cluster_token_for_restore(backup, None), limit: None }
+        let token = identity.cluster_token_for_restore(backup, None);
+        Self { members: 1, token, limit: None, failed_nodes: Vec::new() }
     }
 
     pub(crate) fn member_id(&self, identity: &ClusterIdentity, ordinal: u32) -> u64 {
@@ -229,7 +236,8 @@ fn attract_member(affinity: &mut Value, identity: &ClusterIdentity, ordinal: u32
 fn avoid_slow_nodes(affinity: &mut Value, cluster: &InitialCluster) {
     // A requirement on a field takes only one value.
     let avoid = |node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]});
-    let fields: Vec<_> = cluster.limit.iter().flat_map(|it| &it.slow_nodes).map(avoid).collect();
+    let slow_nodes = cluster.limit.iter().flat_map(|it| &it.slow_nodes);
+    let fields: Vec<_> = slow_nodes.chain(&cluster.failed_nodes).map(avoid).collect();
     if !fields.is_empty() {
         let term = json!({"matchFields": fields});
         pod::add_preference(&mut affinity["nodeAffinity"], "preference", term);

@@ -1,6 +1,7 @@
 //! Detects whether a cluster is bootstrapped and plans its first start. `seed.rs` creates the data directories.
 
 pub(super) mod adopt_volumes;
+mod failed_seed_nodes;
 pub(super) mod held_back;
 pub(super) mod join;
 mod join_security;

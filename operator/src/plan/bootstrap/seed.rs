@@ -17,7 +17,9 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::failed_seed_nodes;
 use crate::{
+    api::MembershipChange,
     cluster::identity::ClusterIdentity,
     observe::{ClaimView, DataDirSeedPodView, Observed, PodView, advice_for_unbound_pvc},
     plan::{
@@ -135,7 +137,10 @@ pub(in crate::plan) fn plan_next_bootstrap_step(
     let annotations = observed.claims.values().map(|claim| claim.first_seed.as_deref());
     // Each new limit is lower than the last, so the PVCs are replaced only a few times.
     let limit = observed.claims.values().filter_map(|it| limit_on_pvc(desired, it)).min();
-    let cluster = InitialCluster::new(desired, annotations, limit);
+    let failed_nodes = failed_seed_nodes::nodes_to_avoid(observed, now);
+    let cluster = InitialCluster::new(desired, annotations, limit).avoiding(failed_nodes.clone());
+    let membership_change = (!failed_nodes.is_empty())
+        .then(|| MembershipChange { failed_nodes, ..MembershipChange::default() });
     let first = InitialDataDirectoryPlanner { desired, observed, cluster, now };
     let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
@@ -144,7 +149,7 @@ pub(in crate::plan) fn plan_next_bootstrap_step(
         None => progress,
     });
     let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
-    Plan { seeding: first.next_step(), ..Plan::wait(waiting) }
+    Plan { seeding: first.next_step(), membership_change, ..Plan::wait(waiting) }
 }
 
 fn limit_on_pvc(desired: &Desired, claim: &ClaimView) -> Option<InitialMemberLimit> {
@@ -194,6 +199,12 @@ pub(in crate::plan) fn delete_pvcs_created_before_choice(
 /// Whether the operator created the PVC for this bootstrap, and nothing suggests that a member has used it.
 fn can_delete_pvc(desired: &Desired, claim: &ClaimView) -> bool {
     claim.first_seed.is_some() && is_own_and_unused(desired, claim)
+}
+
+/// A hand-made volume is not bound again after its PVC is deleted. A provisioned one has the PVC's UID in its name.
+fn can_replace_pvc(desired: &Desired, claim: &ClaimView) -> bool {
+    can_delete_pvc(desired, claim)
+        && claim.volume.as_ref().is_none_or(|it| it.ends_with(&claim.uid))
 }
 
 fn is_own_and_unused(desired: &Desired, claim: &ClaimView) -> bool {
@@ -255,6 +266,7 @@ impl InitialDataDirectoryPlanner<'_> {
             .or_else(|| self.plan_bootstrap_with_fewer_members())
             .or_else(|| self.plan_deleting_useless_seed_pods())
             .or_else(|| self.plan_deleting_unsuitable_pvcs())
+            .or_else(|| self.plan_deleting_pvcs_on_failed_nodes())
             .or_else(|| plan_seed_pod_deletion(stuck, SeedPodDeletionMode::Forced))
             .or_else(|| self.plan_resync_of_stuck_seed_pod())
             .or_else(|| self.plan_creating_missing_seed_pods())
@@ -291,11 +303,7 @@ impl InitialDataDirectoryPlanner<'_> {
         };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
-        // A hand-made volume is not bound again after its PVC is deleted. A provisioned one has the PVC's UID in its name.
-        let can_be_replaced = |claim: &ClaimView| {
-            can_delete_pvc(self.desired, claim)
-                && claim.volume.as_ref().is_none_or(|it| it.ends_with(&claim.uid))
-        };
+        let can_be_replaced = |claim| can_replace_pvc(self.desired, claim);
         let is_possible = !needs_new_pvcs || self.observed.claims.values().all(can_be_replaced);
         if !is_majority || !is_possible || self.now.duration_since(latest) < timeout {
             return None;
@@ -336,6 +344,14 @@ impl InitialDataDirectoryPlanner<'_> {
             is_unsuitable && !claim.terminating && can_delete_pvc(self.desired, claim)
         });
         let ordinals: Vec<u32> = unsuitable.map(|(ordinal, _)| *ordinal).collect();
+        (!ordinals.is_empty()).then_some(EmptyClusterBootstrapStep::DeleteClaims { ordinals })
+    }
+
+    fn plan_deleting_pvcs_on_failed_nodes(&self) -> Option<EmptyClusterBootstrapStep> {
+        let mut ordinals = failed_seed_nodes::ordinals_to_move(self.observed, self.now);
+        ordinals.retain(|it| {
+            self.non_terminating_pvc(*it).is_some_and(|it| can_replace_pvc(self.desired, it))
+        });
         (!ordinals.is_empty()).then_some(EmptyClusterBootstrapStep::DeleteClaims { ordinals })
     }
 

@@ -9,10 +9,10 @@ use crate::{observe::PodView, plan::ClusterWithKnownMembers};
 /// A working kubelet reports a new pod within seconds.
 const KUBELET_REPORT_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-const MAX_FAILED_NODES: usize = 8;
+pub(in crate::plan) const MAX_FAILED_NODES: usize = 8;
 
 /// Returns the node of `pod` if its kubelet does not respond. A pod that tolerates every taint is scheduled even there.
-pub(super) fn failed_node_of(pod: &PodView, now: Timestamp) -> Option<&String> {
+pub(in crate::plan) fn failed_node_of(pod: &PodView, now: Timestamp) -> Option<&String> {
     let is_late = now.duration_since(pod.awaits_kubelet_since?) >= KUBELET_REPORT_TIMEOUT;
     pod.node.as_ref().filter(|_| is_late)
 }

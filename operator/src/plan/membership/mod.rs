@@ -11,7 +11,7 @@ mod departure;
 pub(super) mod downtime;
 pub(super) mod external_members;
 pub(super) mod external_removal;
-mod failed_nodes;
+pub(super) mod failed_nodes;
 pub(super) mod last_copy;
 pub(super) mod learner;
 mod leftovers;
