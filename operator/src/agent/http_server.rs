@@ -22,7 +22,6 @@ pub type HttpServerStarter =
     dyn Fn(SocketAddr, RequestHandler) -> BoxFuture<'static, io::Result<()>> + Send + Sync;
 
 /// Binds a TCP listener to `address` and serves `handler` in a background task.
-#[must_use]
 pub fn start_http_server(
     address: SocketAddr,
     handler: RequestHandler,

@@ -29,9 +29,6 @@ pub enum ReconcileFailed {
     /// Reading an uncached object from the API server failed.
     #[error("failed to read the cluster's objects")]
     Objects(#[source] kube::Error),
-    /// A Kubernetes API request about backups failed. This variant is unused: such errors now appear in the status.
-    #[error("failed to reconcile the cluster's backups")]
-    Backup(#[source] kube::Error),
     #[error("failed to reconcile the cluster's certificates")]
     Certificates(#[source] kube::Error),
     #[error("failed to reconcile the cluster's users")]

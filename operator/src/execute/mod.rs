@@ -59,7 +59,7 @@ fn new_write_error(
     name: String,
     source: kube::Error,
 ) -> WriteFailed {
-    WriteFailed { verb, kind: kind.to_owned(), name, source }
+    WriteFailed { verb, kind: kind.into(), name: name.into(), source }
 }
 
 /// Executes the plan for one cluster during one reconcile.

@@ -112,8 +112,8 @@ impl ActionDeferralReason {
 #[error("failed to {verb} {kind} {name}")]
 pub struct WriteFailed {
     pub(super) verb: &'static str,
-    pub(super) kind: String,
-    pub(super) name: String,
+    pub(super) kind: Box<str>,
+    pub(super) name: Box<str>,
     pub(super) source: kube::Error,
 }
 
@@ -140,7 +140,7 @@ impl WriteFailed {
     }
 
     pub(crate) fn is_for_resource_kind(&self, kind: &str) -> bool {
-        self.kind == kind
+        &*self.kind == kind
     }
 
     fn describe_request(&self) -> String {

@@ -154,7 +154,6 @@ impl Executor<'_> {
     ///
     /// If the object is no longer at `version`, remembers that this `resourceVersion` is outdated. That keeps the
     /// operator from repeating the write while the cache still shows the old version.
-    #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
     fn interpret_write_response<K: NamespacedResource>(
         &self,
         verb: &'static str,

@@ -68,7 +68,7 @@ fn check_punctuation(text: &str) -> Result<(), String> {
         let line = line.trim_start_matches([' ', '-']);
         let (key, value) = line.split_once(':').unwrap_or((line, ""));
         let is_key = |it: &str| it.chars().all(|c| c.is_ascii_alphanumeric() || "-./".contains(c));
-        let value = Some(value.trim_start_matches(' ')).filter(|_| is_key(key));
+        let value = is_key(key).then(|| value.trim_start_matches(' '));
         let starts_with = |is: &dyn Fn(char) -> bool| {
             line.starts_with(is) || value.is_some_and(|it| it.starts_with(is))
         };

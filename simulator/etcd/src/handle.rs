@@ -40,7 +40,6 @@ impl ProcessHandle {
     }
 
     /// Waits for the process to exit. Never completes if its host was killed.
-    #[must_use]
     pub fn exited(&self) -> BoxFuture<ProcessExit> {
         let mut exit = self.exit.clone();
         Box::pin(async move {

@@ -236,9 +236,7 @@ fn handle_pod_success(
     let completed = if existed { backup.time } else { now };
     let status = EtcdBackupStatus {
         phase: BackupPhase::Completed,
-        message: Some(message)
-            .filter(|_| existed)
-            .or(is_disputed.then(|| DISPUTED_MESSAGE.to_owned())),
+        message: existed.then_some(message).or(is_disputed.then(|| DISPUTED_MESSAGE.to_owned())),
         reason: None,
         location: Some(store.url(&backup.path)),
         cluster: Some(backup.cluster),

@@ -202,7 +202,7 @@ impl CertificateReconciler<'_> {
                 (provided.without_keys_and_password(&[]).merged_with_edited_secret(provided), None)
             }
             Some(Ok(provided)) => (stored.merged_with_edited_secret(provided), None),
-            Some(Err(why)) => (stored.clone(), Some(why).filter(|_| !join.is_bootstrapped)),
+            Some(Err(why)) => (stored.clone(), (!join.is_bootstrapped).then_some(why)),
             // The user has withdrawn the Secret before any member used it.
             None if !join.is_bootstrapped && self.accepted.is_empty() => Default::default(),
             None => (stored.clone(), None),

@@ -140,7 +140,7 @@ impl LatestBackup {
             .filter(|(_, time)| !is_in_future(*time));
         self.time = match recorded {
             // If the status names another backup, clear the time so that the caller picks that one.
-            Some((name, time)) => Some(time).filter(|_| *name == self.name),
+            Some((name, time)) => (*name == self.name).then_some(time),
             None => Some(truncate_to_seconds(now)),
         };
         (self.completed, self.last_other) = (self.time, self.time);

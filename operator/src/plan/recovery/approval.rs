@@ -130,6 +130,6 @@ pub(super) fn ordinal_and_id_forcing_new_cluster(
             identity.parse_recovery_number_from_name(member_config::member_name(file)?)?;
         let current = recovery == observed.status.recoveries + 1;
         let ordinal = member_config::ordinal_of_file(identity, name)?;
-        Some((ordinal, member_config::member_id(file)?)).filter(|_| current)
+        current.then_some((ordinal, member_config::member_id(file)?))
     })
 }

@@ -22,8 +22,10 @@ pub struct RunArgs {
     pub all: bool,
     /// The test environment, which determines whether Kubernetes and etcd are simulated or real.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
-    #[arg(default_value_if("adapter", ArgPredicate::IsPresent, "serve"))]
-    #[arg(default_value_if("worlds", ArgPredicate::IsPresent, "process"))]
+    #[arg(default_value_ifs = [
+        ("adapter", ArgPredicate::IsPresent, "serve"),
+        ("worlds", ArgPredicate::IsPresent, "process"),
+    ])]
     pub world: WorldKind,
     /// Run on real etcd, and fail unless one of 20 simulated seeds has the same outcome.
     #[arg(long, value_name = "sim,process", conflicts_with = "world", value_parser = parse_worlds)]

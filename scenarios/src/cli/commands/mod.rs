@@ -148,7 +148,6 @@ fn save_scenario_file(preferred: &Path, scenario: &Scenario) -> CommandResult<Pa
     Ok(path)
 }
 
-#[must_use]
 pub fn execute(cli: Cli) -> ExitCode {
     Colorizer::set_color_choice(cli.color);
     let result = match cli.command {

@@ -69,7 +69,6 @@ pub async fn run_control_plane(
     }
 }
 
-#[must_use]
 pub fn container_log_callback(
     plane: Arc<Mutex<ControlPlane>>,
     runtime: SharedContainerRuntime,

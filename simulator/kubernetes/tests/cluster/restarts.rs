@@ -158,7 +158,7 @@ fn a_controller_that_changes_nothing_fails() {
 fn a_controller_that_never_settles_fails() {
     for pause in [Duration::ZERO, Duration::from_secs(300)] {
         let count_forever = async |client| {
-            for count in 0_u32.. {
+            for count in 0..=u32::MAX {
                 set_data(&client, "count", json!({"value": count.to_string()})).await.unwrap();
                 sleep(pause).await;
             }

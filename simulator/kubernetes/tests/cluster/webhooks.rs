@@ -184,7 +184,7 @@ async fn a_busy_writer_does_not_starve_a_list_that_needs_conversion() {
     let metadata = json!({"name": "things.example.com"});
     cluster.apply_object(&json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": metadata, "spec": spec})).unwrap();
     let write_forever = async {
-        for count in 0_u64.. {
+        for count in 0..=u64::MAX {
             cluster.apply(&format!("{{apiVersion: example.com/v1, kind: Thing, metadata: {{name: a}}, count: {count}}}")).unwrap();
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
