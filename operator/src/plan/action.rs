@@ -302,7 +302,7 @@ impl fmt::Display for RestartReason {
             }
             Self::Displacing => "it may have taken the node that a voter needs",
             Self::NodeUnreachable => "it belongs to a removed member, and its node is unreachable",
-            Self::DatabaseFull => "the database is full, and a new pod may have a higher quota",
+            Self::DatabaseFull => "the database is full, and a new pod may have a higher quota or a later patch release",
             Self::Stranded => "it has had no leader for too long",
             Self::MarkedInactive => {
                 "etcd rejects a membership change until the member connects again"

@@ -4,7 +4,7 @@
 //! time, but do not wait for one that is absent anyway, because writes are already down.
 
 use crate::{
-    observe::Observed,
+    observe::{Observed, PodView},
     plan::{
         ClusterWithKnownMembers, RestartReason, Waiting,
         membership::{deleted_claim::would_pod_deletion_lose_data, steps},
@@ -12,7 +12,7 @@ use crate::{
         pods::{restart, rollout, template},
     },
     resources::kept_template::has_quota_repair,
-    validate::Desired,
+    validate::{Desired, version_from_image},
 };
 
 /// Returns the quota for the configuration files of a kept pod template. The template records it first, which makes the
@@ -22,7 +22,7 @@ pub(in crate::plan) fn released_quota(desired: &Desired, observed: &Observed) ->
     has_quota_repair(observed.stateful_set.as_ref()?.template.as_ref()?, quota).then_some(quota)
 }
 
-/// Restarts the next voter whose new pod may have a higher quota. The leader goes last.
+/// Restarts the next voter whose new pod may end the alarm. The leader goes last.
 pub(super) fn restart_member_for_higher_quota(
     cluster: &ClusterWithKnownMembers<'_>,
     absent: &[u64],
@@ -36,7 +36,7 @@ pub(super) fn restart_member_for_higher_quota(
         return PlannerRuleOutcome::Settled;
     }
     let voters = cluster.voters().filter(|it| !absent.contains(&it.1.id));
-    let pending = voters.filter(|it| may_get_higher_quota(desired, observed, it.0));
+    let pending = voters.filter(|it| may_restart_help(desired, observed, it.0));
     let next = pending.max_by_key(|(ordinal, it)| (Some(it.id) != observed.leader(), *ordinal));
     let Some((ordinal, member)) = next else { return PlannerRuleOutcome::Settled };
     if let Some(why) = rollout::describe_wait_before_disruption(cluster, absent) {
@@ -57,15 +57,27 @@ pub(super) fn restart_member_for_higher_quota(
     transfer.flatten().or_else(restart).into()
 }
 
-fn may_get_higher_quota(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+/// Whether a new pod may have a higher quota, or a patch release, without which defragmentation can be unsafe.
+fn may_restart_help(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+    let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let reported = observed.databases.get(&ordinal).map(|it| it.quota).filter(|it| *it > 0);
-    let reported = reported.or_else(|| observed.pods.get(&ordinal)?.quota).unwrap_or_default();
-    let image = observed.stateful_set.as_ref().and_then(|it| it.image.as_ref());
-    let is_outdated = observed.pods.get(&ordinal).is_some_and(|pod| {
-        // A version change has checks of its own.
-        template::differs_from_stateful_set_template(observed, pod) && pod.image.as_ref() == image
-    });
-    is_outdated
-        && reported < desired.options.effective_quota_bytes()
+    let quota = reported.or(pod.quota).unwrap_or_default();
+    let image = observed.stateful_set.as_ref().and_then(|it| it.image.as_deref());
+    let helps = match pod.image.as_deref() == image {
+        true => quota < desired.options.effective_quota_bytes(),
+        false => is_usable_patch_release(observed, pod, image),
+    };
+    helps
+        && template::differs_from_stateful_set_template(observed, pod)
         && !would_pod_deletion_lose_data(desired, observed, ordinal)
+}
+
+/// Whether `image` is a later patch release than that of `pod`, and runs wherever it was tried. Other version changes
+/// have checks of their own.
+fn is_usable_patch_release(observed: &Observed, pod: &PodView, image: Option<&str>) -> bool {
+    let version = |image: Option<&str>| version_from_image(image?);
+    let versions = version(pod.image.as_deref()).zip(version(image));
+    let mut upgraded = observed.pods.values().filter(|it| it.image.as_deref() == image);
+    versions.is_some_and(|(old, new)| old.minor == new.minor && old < new)
+        && upgraded.all(|it| it.running || it.node.is_none())
 }
