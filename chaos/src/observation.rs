@@ -234,7 +234,7 @@ impl ObservedPod {
     }
 
     #[must_use]
-    pub(crate) fn ordinal(&self) -> Option<u32> {
+    pub fn ordinal(&self) -> Option<u32> {
         self.name.rsplit_once('-')?.1.parse().ok()
     }
 }

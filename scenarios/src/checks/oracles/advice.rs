@@ -172,7 +172,13 @@ impl ClusterEvidence<'_> {
         };
         // A member that leaves does not free its hand-made volume, so the spare's is still missing afterwards.
         let has_used_stock = self.observed.pods.len() > size && !local_volumes(objects).is_empty();
-        let spare = usize::from(has_used_stock || self.observed.pods.iter().any(has_old_volume));
+        // A voter with a name beyond the size may leave only after its successor has joined.
+        let stands_in = |pod: &ObservedPod| {
+            let is_voter = pod.member.as_ref().is_some_and(|it| !it.learner);
+            is_voter && voters == size && pod.ordinal().is_some_and(|it| it as usize >= size)
+        };
+        let needs_successor = |pod| has_old_volume(pod) || stands_in(pod);
+        let spare = usize::from(has_used_stock || self.observed.pods.iter().any(needs_successor));
         unless(
             !has_quorum(self.observed) || room.total() < size + spare,
             "the cluster has quorum, and the nodes have room for it",
