@@ -113,6 +113,10 @@ fn steps_for_wait(desired: &Desired, observed: &Observed, waiting: &Waiting) -> 
         Waiting::StorageClassRefused { has, .. } => {
             vec![edit("keep the StorageClass", &json!({"storage": {"storageClassName": has}}))]
         }
+        // The pod tolerates a dead node, so it is scheduled there instead of being unschedulable.
+        Waiting::NoRoom { member, .. } if is_on_failed_node(desired, observed, member) => {
+            one("give the new member a working node", Need::Node.action_for(member))
+        }
         Waiting::NoRoomForSpare { .. } => one("make room for a spare member", Need::Node.action()),
         Waiting::Fenced { .. } | Waiting::NotFenced { .. } => {
             one("run all members", StepAction::remove_annotation(FENCED_ANNOTATION))
@@ -240,6 +244,13 @@ fn steps_for_failing_safety_backup(observed: &Observed) -> Vec<NextStep> {
         ],
         _ => Vec::new(),
     }
+}
+
+fn is_on_failed_node(desired: &Desired, observed: &Observed, member: &str) -> bool {
+    let pod = desired.identity.ordinal_of_name(member).and_then(|it| observed.pods.get(&it));
+    let node = pod.and_then(|it| it.node.as_ref());
+    let change = observed.status.membership_change.as_ref();
+    node.zip(change).is_some_and(|(node, change)| change.failed_nodes.contains(node))
 }
 
 fn steps_for_failing_restore(desired: &Desired, observed: &Observed) -> Vec<NextStep> {

@@ -1,6 +1,6 @@
 //! Detects members that still run on a deleted PVC, whose data lasts only as long as their pod.
 
-use super::data_loss::is_running_from_current_pvc;
+use super::{data_loss::is_running_from_current_pvc, last_copy::has_voter_with_durable_data};
 use crate::{
     api::MemberStatus,
     observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, parse_member_id},
@@ -20,16 +20,16 @@ pub(in crate::plan) fn would_pod_deletion_lose_data(
         |id: &str| known.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == id));
     let records = observed.status.members.iter();
     let mut records = records.filter(|it| it.name == member && is_member(&it.id));
-    !has_retained_data_of_former_member(observed, ordinal)
+    !is_data_of_former_member_dispensable(observed, ordinal)
         && is_claim_deleted(observed, ordinal, records.next())
 }
 
-/// A member that is removed while it is cut off keeps running, on a volume that the operator has retained.
-fn has_retained_data_of_former_member(observed: &Observed, ordinal: u32) -> bool {
-    let claim = observed
-        .claims
-        .get(&ordinal)
-        .filter(|it| it.kept == Some(DroppedMemberDataRetention::Volume));
+/// A member that is removed while it is cut off keeps running, or seems to if its node is dead. Its pod may go if the
+/// operator has retained the volume, or a voter has the data.
+fn is_data_of_former_member_dispensable(observed: &Observed, ordinal: u32) -> bool {
+    let claim = observed.claims.get(&ordinal).filter(|it| {
+        it.kept == Some(DroppedMemberDataRetention::Volume) || has_voter_with_durable_data(observed)
+    });
     let owner = claim.and_then(|it| it.data_of.as_ref());
     let members = owner.zip(observed.membership.members());
     members.is_some_and(|(owner, all)| {
