@@ -102,9 +102,9 @@ pub(super) fn create_pod_network(interface_suffix: u64, ip: Ipv4Addr) -> io::Res
         netlink.address().add_ip(index, ip.into(), 32).execute().await?;
         let gateway = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(POD_GATEWAY_IP, 32);
         let gateway = gateway.output_interface(index).scope(RouteScope::Link);
-        netlink.route().add(gateway.build()).execute().await?;
+        netlink.route().add_static(gateway.build()).execute().await?;
         let out = RouteMessageBuilder::<Ipv4Addr>::new().gateway(POD_GATEWAY_IP);
-        netlink.route().add(out.build()).execute().await
+        netlink.route().add_static(out.build()).execute().await
     })?;
     Ok(PodNetwork { namespace, link, ip })
 }
@@ -169,7 +169,7 @@ async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Er
 async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(ip, 32);
     let route = route.output_interface(index).scope(RouteScope::Link).pref_source(POD_GATEWAY_IP);
-    netlink.route().add(route.build()).execute().await
+    netlink.route().add_static(route.build()).execute().await
 }
 
 async fn link_index(netlink: &Handle, name: &str) -> Result<u32, rtnetlink::Error> {
