@@ -5,7 +5,8 @@
 use std::fmt;
 
 use super::{
-    Action, DataLossEvidence, Plan, RemovalReason, RestartReason, Waiting, membership::last_copy,
+    Action, DataLossEvidence, Plan, RemovalReason, RestartReason, Waiting,
+    membership::{deleted_claim, last_copy},
 };
 use crate::{
     observe::{ClaimView, Observed},
@@ -122,7 +123,7 @@ impl Action {
             }
             // The planner deletes a volume without retaining it only because a voter still has its own.
             Self::DeleteClaim { ordinal, .. } => {
-                let voter = last_copy::ordinal_of_voter_with_intact_pvc(observed);
+                let voter = deleted_claim::ordinal_of_voter_with_intact_pvc(observed);
                 vec![voter.filter(|it| it != ordinal).map(Precondition::KeepsVolume)]
             }
             _ => Vec::new(),

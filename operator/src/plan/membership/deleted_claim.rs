@@ -1,6 +1,6 @@
 //! Detects members that still run on a deleted PVC, whose data lasts only as long as their pod.
 
-use super::{data_loss::is_running_from_current_pvc, last_copy::has_voter_with_durable_data};
+use super::data_loss::is_running_from_current_pvc;
 use crate::{
     api::MemberStatus,
     observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, parse_member_id},
@@ -108,4 +108,21 @@ pub(super) fn has_member_lost_volume(observed: &Observed, ordinal: u32, id: u64)
 /// mounts the PVC is deleted.
 pub(in crate::plan) fn is_deleted_without_retaining_volume(claim: &ClaimView) -> bool {
     claim.terminating && claim.bound && claim.kept.is_none()
+}
+
+/// Whether some responding voter has a durable copy of the data: it is an external member, or its PVC was not deleted.
+pub(super) fn has_voter_with_durable_data(observed: &Observed) -> bool {
+    ordinal_of_voter_with_intact_pvc(observed).is_some()
+        || observed.external_members.reports().any(|it| is_voter(observed, it.member_id))
+}
+
+/// Returns the ordinal of a responding voter that still has the PVC on which it last responded.
+pub(in crate::plan) fn ordinal_of_voter_with_intact_pvc(observed: &Observed) -> Option<u32> {
+    observed.claims.iter().find_map(|(&ordinal, claim)| {
+        let voter = observed
+            .status_response_by_ordinal(ordinal)
+            .filter(|it| is_voter(observed, it.member_id))?;
+        (!claim.terminating && !has_member_lost_volume(observed, ordinal, voter.member_id))
+            .then_some(ordinal)
+    })
 }

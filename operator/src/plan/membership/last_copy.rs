@@ -3,7 +3,10 @@
 //! The operator deletes a removed member's PVC at once, and a user can delete any. Kubernetes keeps the volume until the
 //! member's pod is gone. The voters can lose their volumes in between.
 
-use super::deleted_claim::{has_member_lost_volume, is_deleted_without_retaining_volume, is_voter};
+use super::deleted_claim::{
+    has_voter_with_durable_data, is_deleted_without_retaining_volume,
+    ordinal_of_voter_with_intact_pvc,
+};
 use crate::{
     observe::{ClaimView, Observed, PodView},
     plan::{Action, Plan, recovery::recover},
@@ -92,21 +95,4 @@ fn may_be_unannotated_pvc_of_removed_member(
 
 fn is_terminating_and_unannotated(claim: &ClaimView) -> bool {
     claim.data_of.is_none() && is_deleted_without_retaining_volume(claim)
-}
-
-/// Whether some responding voter has a durable copy of the data: it is an external member, or its PVC was not deleted.
-pub(super) fn has_voter_with_durable_data(observed: &Observed) -> bool {
-    ordinal_of_voter_with_intact_pvc(observed).is_some()
-        || observed.external_members.reports().any(|it| is_voter(observed, it.member_id))
-}
-
-/// Returns the ordinal of a responding voter that still has the PVC on which it last responded.
-pub(in crate::plan) fn ordinal_of_voter_with_intact_pvc(observed: &Observed) -> Option<u32> {
-    observed.claims.iter().find_map(|(&ordinal, claim)| {
-        let voter = observed
-            .status_response_by_ordinal(ordinal)
-            .filter(|it| is_voter(observed, it.member_id))?;
-        (!claim.terminating && !has_member_lost_volume(observed, ordinal, voter.member_id))
-            .then_some(ordinal)
-    })
 }

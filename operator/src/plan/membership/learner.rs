@@ -5,7 +5,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{external_members, failed_nodes::failed_node_of, last_copy, target::Target, vacancy};
+use super::{
+    deleted_claim, external_members, failed_nodes::failed_node_of, target::Target, vacancy,
+};
 use crate::{
     api::version::EtcdVersion,
     etcd::Member,
@@ -69,7 +71,7 @@ fn reason_to_withdraw(
         // Without the record, the next plan would add the learner again.
         (cluster.recorded_unscheduled_ordinal() == Some(ordinal)).then_some(RemovalReason::NoRoom)
     } else {
-        let is_dispensable = last_copy::has_voter_with_durable_data(observed);
+        let is_dispensable = deleted_claim::has_voter_with_durable_data(observed);
         (is_dispensable && target.spread.should_reschedule(ordinal))
             .then_some(RemovalReason::Misplaced)
     }

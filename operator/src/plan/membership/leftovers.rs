@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{last_copy, spread, target::Target, vacancy};
+use super::{deleted_claim, spread, target::Target, vacancy};
 use crate::{
     observe::{ClaimView, DroppedMemberDataRetention, PodView, VolumeReachability},
     plan::{
@@ -87,7 +87,7 @@ fn delete_pvc_of_removed_member(
             && claim.kept != Some(DroppedMemberDataRetention::Claim)
             && is_due_for_deletion(cluster, target, (**ordinal, claim), now)
     })?;
-    let may_be_last_copy = !last_copy::has_voter_with_durable_data(cluster.observed);
+    let may_be_last_copy = !deleted_claim::has_voter_with_durable_data(cluster.observed);
     // Without a healthy quorum, no new member needs the ordinal, and the user may have to restore from this PVC.
     if may_be_last_copy && !cluster.gate.has_quorum() {
         return None;
