@@ -19,6 +19,11 @@ resume: >-
 cut: >-
   docker exec "$NODE" iptables -w -I FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment "cut-$NAMESPACE" -j DROP ||
   [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ]
+uncut: >-
+  for NODE in $NODES; do
+  while docker exec "$NODE" iptables -w -D FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment "cut-$NAMESPACE" -j DROP;
+  do :; done;
+  done
 heal: >-
   for NODE in $NODES; do
   docker exec -e NAMESPACE "$NODE" sh -c

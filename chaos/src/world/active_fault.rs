@@ -111,19 +111,25 @@ impl ActiveFault {
     }
 
     pub fn set_state(&self, state: FaultState) {
-        *self.state.lock() = Box::new(move || state);
+        self.derive_state(move || state);
+    }
+
+    pub fn derive_state(&self, state: impl Fn() -> FaultState + Send + 'static) {
+        *self.state.lock() = Box::new(state);
     }
 
     /// Makes the fault count as [`FaultState::Waiting`] while `has_begun` returns false.
     pub fn waits_until(&self, has_begun: impl Fn() -> bool + Send + 'static) {
-        *self.state.lock() =
-            Box::new(move || if has_begun() { FaultState::InEffect } else { FaultState::Waiting });
+        self.derive_state(
+            move || if has_begun() { FaultState::InEffect } else { FaultState::Waiting },
+        );
     }
 
     /// Makes the fault count as [`FaultState::EndedEarly`] once `is_over` returns true.
     pub fn ends_early_if(&self, is_over: impl Fn() -> bool + Send + 'static) {
-        *self.state.lock() =
-            Box::new(move || if is_over() { FaultState::EndedEarly } else { FaultState::InEffect });
+        self.derive_state(
+            move || if is_over() { FaultState::EndedEarly } else { FaultState::InEffect },
+        );
     }
 
     pub(crate) fn state(&self) -> FaultState {

@@ -5,7 +5,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use chaos::{targeting::FaultVictim, world::NetworkFault};
+use chaos::{
+    targeting::FaultVictim,
+    world::{FaultState, NetworkFault},
+};
 
 /// The latency that a slow network adds: longer than etcd's heartbeat interval, shorter than its election timeout.
 const SLOW_NETWORK_DELAY: Duration = Duration::from_millis(300);
@@ -41,7 +44,7 @@ struct ImpairedMember<T> {
     effect: NetworkFault,
     /// The endpoints outside the namespace's pods, such as the operator and the clients.
     outsiders: Vec<T>,
-    has_had_link: bool,
+    state: FaultState,
 }
 
 impl<T> Default for LinkFaults<T> {
@@ -60,7 +63,7 @@ impl<T: Clone + PartialEq> LinkFaults<T> {
     ) -> u64 {
         let (pod, peer) = (victim.pod.clone(), victim.peer.as_ref().map(|it| it.pod.clone()));
         self.last_id += 1;
-        let member = ImpairedMember { pod, peer, effect, outsiders, has_had_link: false };
+        let member = ImpairedMember { pod, peer, effect, outsiders, state: FaultState::Waiting };
         self.active.insert(self.last_id, member);
         self.last_id
     }
@@ -69,12 +72,26 @@ impl<T: Clone + PartialEq> LinkFaults<T> {
         self.active.remove(&id);
     }
 
-    pub(super) fn has_impaired_a_link(&self, id: u64) -> bool {
-        self.active.get(&id).is_some_and(|it| it.has_had_link)
+    pub(super) fn state_of_fault(&self, id: u64) -> FaultState {
+        self.active.get(&id).map_or(FaultState::Waiting, |it| it.state)
     }
 
-    /// Makes the next [`Self::update`] assume that every link is healthy.
-    pub(super) fn forget_links(&mut self) {
+    pub(super) fn cut_links(&self) -> Vec<(T, T)> {
+        self.impaired.iter().filter(|(_, it)| it.is_cut).map(|(link, _)| link.clone()).collect()
+    }
+
+    /// Makes the next [`Self::update`] assume that every link is healthy. A fault has ended early if one of its links was
+    /// already impaired before the `pending` changes.
+    pub(super) fn record_that_all_links_opened(
+        &mut self,
+        pending: &[LinkChange<T>],
+        pods: &[(String, T)],
+    ) {
+        let is_new =
+            |(from, to): &(T, T)| pending.iter().any(|it| it.from == *from && it.to == *to);
+        for member in self.active.values_mut().filter(|it| !it.links(pods).iter().all(is_new)) {
+            member.state = FaultState::EndedEarly;
+        }
         self.impaired.clear();
     }
 
@@ -84,7 +101,9 @@ impl<T: Clone + PartialEq> LinkFaults<T> {
         let mut desired: Vec<((T, T), LinkState)> = Vec::new();
         for member in self.active.values_mut() {
             for link in member.links(pods) {
-                member.has_had_link = true;
+                if member.state == FaultState::Waiting {
+                    member.state = FaultState::InEffect;
+                }
                 match desired.iter_mut().find(|(known, _)| *known == link) {
                     Some((_, state)) => *state = state.with(member.effect),
                     None => desired.push((link, LinkState::default().with(member.effect))),
@@ -171,7 +190,8 @@ mod tests {
     fn a_fault_covers_pods_that_are_created_later() {
         let mut faults = LinkFaults::default();
         let id = faults.add(&member("a"), NetworkFault::Lost { to: true, from: false }, Vec::new());
-        assert!(update(&mut faults, &[("b", 2)]).is_empty() && !faults.has_impaired_a_link(id));
+        assert!(update(&mut faults, &[("b", 2)]).is_empty());
+        assert_eq!(faults.state_of_fault(id), FaultState::Waiting);
         assert_eq!(update(&mut faults, &[("a", 1), ("b", 2)]), [(2, 1, true)]);
         assert_eq!(update(&mut faults, &[("a", 1), ("b", 2), ("c", 3)]), [(3, 1, true)]);
         assert_eq!(

@@ -121,7 +121,7 @@ impl SimLinkFaults {
             for_undo.faults.lock().remove(id);
             for_undo.update();
         });
-        fault.waits_until(move || links.faults.lock().has_impaired_a_link(id));
+        fault.derive_state(move || links.faults.lock().state_of_fault(id));
         self.update();
     }
 

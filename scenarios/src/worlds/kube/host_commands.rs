@@ -35,6 +35,8 @@ pub(crate) enum HostFaultCommand {
     Resume,
     /// Drops all packets from `$FROM_IP` to `$TO_IP`, in that direction only. One of the two pods is on `$NODE`.
     Cut,
+    /// Undoes every `cut` from `$FROM_IP` to `$TO_IP`. Optional. The pods may be gone.
+    Uncut,
     /// Removes all network partitions.
     Heal,
     /// Powers off `$NODE` abruptly.
@@ -66,6 +68,7 @@ impl HostFaultCommand {
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::Cut => "cut",
+            Self::Uncut => "uncut",
             Self::Heal => "heal",
             Self::NodeOff => "node-off",
             Self::NodeOn => "node-on",

@@ -153,6 +153,16 @@ impl KubeWorld {
         env
     }
 
+    fn partitions(&self) -> Partitions {
+        let dialer = Arc::clone(&self.dialer);
+        Partitions {
+            faults: Arc::clone(&self.faults.links),
+            commands: self.commands.clone(),
+            pods: Arc::new(move || dialer.pods_with_ips()),
+            env: self.shared_env(),
+        }
+    }
+
     /// Returns the addresses of the operator and of this machine, which a partition blocks besides those of the pods.
     fn addresses_outside_namespace(&self) -> Vec<IpAddr> {
         let pods = self.dialer.pod_uids_and_ips();
@@ -317,13 +327,7 @@ impl World for KubeWorld {
         if !matches!(packets, NetworkFault::Lost { .. }) {
             return Err(unsupported_error(""));
         }
-        let partitions = Partitions {
-            faults: Arc::clone(&self.faults.links),
-            commands: self.commands.clone(),
-            dialer: Arc::clone(&self.dialer),
-            env: self.shared_env(),
-        };
-        partitions.inject(fault, packets, self.addresses_outside_namespace()).await
+        self.partitions().inject(fault, packets, self.addresses_outside_namespace()).await
     }
 
     async fn power(&self, fault: &ActiveFault, power: NodePowerState) -> WorldResult {
@@ -339,7 +343,12 @@ impl World for KubeWorld {
             ),
             NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
-        self.run_with_undo(fault, effect, commands, self.target_env(fault).await?).await
+        self.run_with_undo(fault, effect, commands, self.target_env(fault).await?).await?;
+        if power == NodePowerState::Off {
+            let partitions = self.partitions();
+            fault.add_async_undo(move || partitions.clone().cut_again());
+        }
+        Ok(())
     }
 
     /// Powers off a node and deletes its Node object. At the end of the run, the node is powered on again and its

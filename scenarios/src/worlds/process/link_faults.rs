@@ -52,7 +52,7 @@ impl ProcessLinkFaults {
             for_undo.faults.lock().remove(id);
             std::future::ready(for_undo.update().map_err(rule_error))
         });
-        fault.waits_until(move || links.faults.lock().has_impaired_a_link(id));
+        fault.derive_state(move || links.faults.lock().state_of_fault(id));
         self.update().map_err(rule_error)
     }
 
