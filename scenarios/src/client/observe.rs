@@ -19,8 +19,8 @@ use serde_json::Value;
 use simulator::{
     etcd::StatusSnapshot,
     kubernetes::api::resource::{
-        CONFIG_MAPS, NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, SECRETS, SERVICES,
-        STATEFUL_SETS,
+        CONFIG_MAPS, LIMIT_RANGES, NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS,
+        RESOURCE_QUOTAS, SECRETS, SERVICES, STATEFUL_SETS, STORAGE_CLASSES,
     },
 };
 
@@ -46,6 +46,8 @@ pub(crate) struct KubernetesObjects {
     pub(crate) config_maps: Vec<Arc<Value>>,
     pub(crate) volumes: Vec<Arc<Value>>,
     pub(crate) nodes: Vec<Arc<Value>>,
+    pub(crate) storage_classes: Vec<Arc<Value>>,
+    pub(crate) has_quota_or_limit_range: bool,
 }
 
 impl User {
@@ -65,6 +67,9 @@ impl User {
                 config_maps: list(&CONFIG_MAPS),
                 volumes: api.list(&PERSISTENT_VOLUMES, None),
                 nodes: api.list(&NODES, None),
+                storage_classes: api.list(&STORAGE_CLASSES, None),
+                has_quota_or_limit_range: !(list(&RESOURCE_QUOTAS).is_empty()
+                    && list(&LIMIT_RANGES).is_empty()),
             })
         })
     }

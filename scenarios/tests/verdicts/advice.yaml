@@ -43,6 +43,17 @@
   lines: 'patch the spec with {podTemplate: {nodeSelector: {disk: none}}}; wait 5s; expect the cluster converges within 2m'
   verdict: liveness
   says: The user declined
+# The user gives up an expansion only if the StorageClass forbids it.
+- header: unscripted
+  given: 'apply {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: standard}, allowVolumeExpansion: false}; follow all advice after 1s'
+  lines: grow volumes to 9 GiB; wait 5s; expect the cluster converges within 3m
+  verdict: pass
+  says: 'advice in the status: patch the spec'
+- header: unscripted
+  given: 'apply {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: standard}, allowVolumeExpansion: false}; grow volumes to 9 GiB; wait 5s; stop the operator for 1h; wait 1s'
+  lines: 'apply {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: standard}, allowVolumeExpansion: true}; follow all advice after 1s; expect the cluster converges within 3m'
+  verdict: liveness
+  says: the volumes can be expanded
 # The user withdraws a restore only for an obstacle that the manual names.
 - header: 'unscripted; the spec has {backup: {store: {volume: {claimName: backups}}}}'
   given: 'apply {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: backups}, spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 5Gi}}}}; apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: manual}, spec: {clusterRef: {name: demo}}}; wait 20s; follow all advice after 1s'

@@ -1,6 +1,8 @@
 //! Decides from the harness's own facts whether a step in `status.nextSteps` is needed, and whether it loses more than
 //! necessary. The simulated user declines any other step, so the operator cannot excuse itself by asking for help.
 
+use std::sync::Arc;
+
 use chaos::{Violation, observation::ObservedPod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
@@ -92,6 +94,13 @@ impl ClusterEvidence<'_> {
         let mut running = self.observed.member_statuses().map(|it| &*it.version).chain(recorded);
         match step.reason.as_str() {
             "VolumeShrinkRefused" => unless(self.may_volume_shrink(), "no volume would shrink"),
+            "VolumeExpansionRefused" => {
+                unless(self.may_expansion_fail(), "the volumes can be expanded")
+            }
+            "StorageClassRefused" => unless(
+                !self.has_been_ready,
+                "the cluster was Ready, so the user chose the new class",
+            ),
             "EarlierClusterKept" => None,
             _ if patch.get("version").is_none() => None,
             "JoinRefused" => unless(
@@ -114,6 +123,16 @@ impl ClusterEvidence<'_> {
     /// etcd 3.7.0 to 3.7.3 cannot read what 3.5 has logged, and only a cluster's whole history rules that out.
     fn may_panic_on_old_log(&self) -> bool {
         self.resource.version.parse::<EtcdVersion>().is_ok_and(|it| it.minor == 7 && it.patch < 4)
+    }
+
+    fn may_expansion_fail(&self) -> bool {
+        let Some(objects) = &self.objects else { return true };
+        let can_expand = |volume: &Arc<Value>| {
+            let mut classes = objects.storage_classes.iter();
+            let name = &volume["spec"]["storageClassName"];
+            classes.any(|it| it["metadata"]["name"] == *name && it["allowVolumeExpansion"] == true)
+        };
+        objects.has_quota_or_limit_range || !objects.volumes.iter().all(can_expand)
     }
 
     fn may_volume_shrink(&self) -> bool {

@@ -19,6 +19,8 @@ pub(crate) struct ClusterEvidence<'a> {
     /// Whether a service mesh denies the operator the members' metrics.
     pub(crate) has_mesh: bool,
     pub(crate) has_etcd_user: bool,
+    /// Whether this EtcdCluster, not an earlier one with its name, has been Ready.
+    pub(crate) has_been_ready: bool,
     pub(crate) member_ids_with_data: ReadPod<'a, Vec<u64>>,
     pub(crate) member_ids_with_intact_volume: ReadPod<'a, Vec<u64>>,
     pub(crate) has_bit_flip: ReadPod<'a, bool>,

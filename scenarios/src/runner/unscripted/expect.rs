@@ -118,6 +118,7 @@ impl ScenarioRun<'_> {
             self.last.as_ref().and_then(|observed| Some((observed, observed.resource.as_ref()?)));
         let reason = "the EtcdCluster does not exist, so there is nothing to check".to_owned();
         let (observed, resource) = seen.ok_or(RunFailure::new(Verdict::Crash, reason))?;
+        let last_ready = self.user.last_ready_cluster.lock().clone();
         Ok(ClusterEvidence {
             oracles: &self.oracles,
             observed,
@@ -126,6 +127,7 @@ impl ScenarioRun<'_> {
                 && !self.oracles.has_opened_mesh,
             objects: None,
             has_etcd_user: *self.user.has_created_etcd_user.lock(),
+            has_been_ready: last_ready.is_some_and(|it| it["metadata"]["uid"] == *resource.uid),
             member_ids_with_data: Box::new(|pod| self.user.member_ids_with_data(pod)),
             member_ids_with_intact_volume: Box::new(|pod| {
                 self.user.member_ids_with_intact_volume(pod)

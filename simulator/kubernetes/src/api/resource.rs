@@ -2,8 +2,8 @@
 
 pub use super::kinds::{
     claim::PERSISTENT_VOLUME_CLAIMS, config_map::CONFIG_MAPS,
-    disruption_budget::POD_DISRUPTION_BUDGETS, lease::LEASES, node::NODES, pod::PODS,
-    resource_quota::RESOURCE_QUOTAS, secret::SECRETS, service::SERVICES,
+    disruption_budget::POD_DISRUPTION_BUDGETS, lease::LEASES, limit_range::LIMIT_RANGES,
+    node::NODES, pod::PODS, resource_quota::RESOURCE_QUOTAS, secret::SECRETS, service::SERVICES,
     stateful_set::STATEFUL_SETS, storage_class::STORAGE_CLASSES, volume::PERSISTENT_VOLUMES,
 };
 pub(crate) use super::kinds::{
@@ -14,7 +14,6 @@ pub(crate) use super::kinds::{
     endpoints::ENDPOINTS,
     event::{EVENTS, EVENTS_V1},
     job::JOBS,
-    limit_range::LIMIT_RANGES,
     namespace::NAMESPACES,
     network_policy::NETWORK_POLICIES,
     priority_class::PRIORITY_CLASSES,

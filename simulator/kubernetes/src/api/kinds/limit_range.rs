@@ -8,7 +8,7 @@ use crate::{
     object::Meta,
 };
 
-pub(crate) static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&KindDefinition {
+pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&KindDefinition {
     created_by_update: true,
     default: set_defaults,
     validate,
