@@ -60,7 +60,10 @@ pub(super) fn find_violated_restriction(
     };
     let annotations = &cluster["metadata"]["annotations"];
     if annotations.get(PAUSED_ANNOTATION).is_some() {
-        return (!is_pvc_retention_patch(api, cluster, call) && !is_undrain_patch(api, call))
+        let is_allowed = is_pvc_retention_patch(api, cluster, call)
+            || is_undrain_patch(api, call)
+            || frees_node_for_voter(api, cluster, call);
+        return (!is_allowed)
             .then_some(DestructiveCallEffect::Disturbs(ClusterChangeRestriction::Paused));
     }
     // Without windows, only an approval allows maintenance.
@@ -92,6 +95,19 @@ fn is_undrain_patch(api: &ApiServer, call: &OutgoingCall) -> bool {
     let target = CallTarget::from_call(call).filter(|_| call.name == "PATCH pods");
     let pod = target.and_then(|it| api.get(&PODS, NAMESPACE, it.name));
     pod.is_some_and(|pod| pod["metadata"]["labels"][IN_CLIENT_SERVICE_LABEL] == "false")
+}
+
+/// Whether `call` deletes a scheduled pod that is no voter, while the pod of a voter has no node.
+fn frees_node_for_voter(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
+    let target = CallTarget::from_call(call).filter(|_| call.name == "DELETE pods");
+    let members = cluster["status"]["members"].as_array().into_iter().flatten();
+    let mut voters =
+        members.filter(|it| it["learner"] != true).filter_map(|it| it["name"].as_str());
+    let has_node =
+        |name| api.get(&PODS, NAMESPACE, name).map(|it| it["spec"]["nodeName"].is_string());
+    target.is_some_and(|it| {
+        has_node(it.name) == Some(true) && voters.clone().all(|voter| voter != it.name)
+    }) && voters.any(|it| has_node(it) == Some(false))
 }
 
 /// Whether the object `target` belongs to `cluster`, judging by its name alone. For example, the pod `demo-0` and the

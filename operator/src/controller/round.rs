@@ -222,7 +222,7 @@ impl ReconcileRound<'_> {
         if self.desired.paused {
             // A pause cancels the restart or removal for which a member was drained.
             executor.undrain_members(plan, observed).await;
-            return Ok(ActionOutcome::Nothing);
+            return Ok(self.execute_and_record(plan.action.clone(), plan, observed).await?);
         }
         let preconditions = plan.preconditions_for_lowering_replicas(self.desired, observed);
         if executor.check_preconditions(preconditions, Instant::now(), observed).await?.is_err() {

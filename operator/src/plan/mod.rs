@@ -167,13 +167,28 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
             plan.config = plan.config.map(|files| member_config::with_quota(files, quota));
         }
     }
-    if desired.paused { restrict_plan_while_paused(plan) } else { plan }
+    if desired.paused { restrict_plan_while_paused(plan, desired, observed, now) } else { plan }
 }
 
 /// Removes from `plan` everything that must not run while the cluster is paused. Keeps the information for the status,
-/// and the tasks that do not affect members.
-fn restrict_plan_while_paused(plan: Plan) -> Plan {
+/// and the tasks that do not affect members. A new member still yields its node to a voter.
+fn restrict_plan_while_paused(
+    plan: Plan,
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Plan {
+    let identity = &desired.identity;
+    let is_voter = |ordinal| match observed.membership.members() {
+        Some(all) => all
+            .iter()
+            .any(|it| !it.learner && identity.ordinal_of_member(&it.peer_urls) == Some(ordinal)),
+        None => observed.voter_status(&identity.member_name(ordinal)).is_some(),
+    };
+    // Whatever the lists say, a ready pod serves clients.
+    let stays = |it| is_voter(it) || observed.pods.get(&it).is_some_and(|it| it.ready);
     Plan {
+        action: pods::displacing_pod::restart_pod_on_node_of_voter(observed, stays, now),
         tasks: plan.tasks.into_iter().filter(|task| !task.affects_members()).collect(),
         on_hold: plan.action,
         membership_change: plan.membership_change,
