@@ -119,7 +119,7 @@ impl KubernetesObserver<'_> {
             observed.receiving =
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
         }
-        observe_volumes(kube, &identity.namespace, observed).await;
+        observe_volumes(kube, &identity.namespace, observed, now).await;
         Ok(is_admitted)
     }
 

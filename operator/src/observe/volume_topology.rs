@@ -4,6 +4,7 @@
 //! not make its volumes `Gone`, as it may get a new node. The result is `Unknown` if volumes or nodes cannot be read.
 
 use crate::k8s::lookup::find_by_name;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim,
 };
@@ -13,6 +14,9 @@ use super::{
     AgentState, ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability,
 };
 
+/// How long the scheduler waits for a volume to be provisioned (`bindTimeoutSeconds` of its `VolumeBinding` plugin).
+const PROVISIONING_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
 impl ClaimView {
     /// Whether a PersistentVolume was assigned to the PVC. Until then no pod can have mounted it.
     pub(crate) fn has_persistent_volume(&self) -> bool {
@@ -21,8 +25,13 @@ impl ClaimView {
 }
 
 /// Adds to `observed` all that the planner needs to know about PersistentVolumes.
-pub(super) async fn observe_volumes(kube: &Client, namespace: &str, observed: &mut Observed) {
-    observe_volume_reachability(kube, observed).await;
+pub(super) async fn observe_volumes(
+    kube: &Client,
+    namespace: &str,
+    observed: &mut Observed,
+    now: Timestamp,
+) {
+    observe_volume_reachability(kube, observed, now).await;
     observed.is_backup_volume_elsewhere =
         is_backup_volume_elsewhere(kube, namespace, observed).await == Some(true);
     if observed.stateful_set_replicas() > 0 {
@@ -34,7 +43,7 @@ pub(super) async fn observe_volumes(kube: &Client, namespace: &str, observed: &m
 
 /// Finds the pods that cannot be scheduled because of their volume, and records in each PVC's view whether any node can
 /// still mount the volume. Makes no API calls in a healthy cluster.
-async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
+async fn observe_volume_reachability(kube: &Client, observed: &mut Observed, now: Timestamp) {
     for ordinal in ordinals_of_pvcs_that_block_scheduling(observed) {
         if let Some(claim) = observed.claims.get_mut(&ordinal)
             && claim.home == VolumeReachability::Unknown
@@ -44,12 +53,15 @@ async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
         }
     }
     // Some provisioners, such as local-path, never give up a selected node, and the scheduler then accepts no other.
+    // Such a PVC has no data, so a timeout will do if that node is unusable or may not be read.
     let nodes = Api::<Node>::all(kube.clone());
     for (ordinal, claim) in &mut observed.claims {
+        let is_late =
+            claim.created.is_some_and(|it| now.duration_since(it) >= PROVISIONING_TIMEOUT);
         if !claim.has_persistent_volume()
             && observed.pods.get(ordinal).is_some_and(PodView::is_unschedulable)
             && let Some(node) = &claim.selected_node
-            && let Ok(None) = find_by_name(&nodes, node).await
+            && (is_late || matches!(find_by_name(&nodes, node).await, Ok(None)))
         {
             claim.home = VolumeReachability::Gone;
         }
@@ -140,7 +152,7 @@ pub(crate) async fn lookup_volume_reachability(kube: &Client, volume: &str) -> V
     }
 }
 
-fn node_affinity_terms(volume: PersistentVolume) -> Vec<NodeSelectorTerm> {
+pub(super) fn node_affinity_terms(volume: PersistentVolume) -> Vec<NodeSelectorTerm> {
     let required = volume.spec.and_then(|spec| spec.node_affinity?.required);
     required.map(|required| required.node_selector_terms).unwrap_or_default()
 }

@@ -44,6 +44,7 @@ mod status;
 #[path = "../tenants/main.rs"]
 mod tenants;
 mod typos;
+mod unbound_claims;
 mod unready_members;
 mod users;
 mod world;
