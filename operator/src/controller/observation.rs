@@ -58,6 +58,7 @@ impl ReconcileRound<'_> {
             self.apply_pvc_retention_policy(&mut objects).await?;
             let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
             self.observe_placement(&mut objects.observed).await;
+            self.observe_restart_room(&mut objects).await;
             if can_create_pods {
                 self.trigger_pod_creation(&mut objects).await?;
             }

@@ -1,11 +1,19 @@
 //! Adds to an observation what the planner needs in order to place members and to remove them safely.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    hash::{DefaultHasher, Hash, Hasher},
+};
+
+use futures::future::join_all;
 
 use super::reconcile_state::ReconcileRound;
 use crate::{
     api::{MEMBERS_SPREAD, READY},
-    observe::{FreePlaceQuery, Observed, is_volume_managed_by_hand, read_zone_of_node},
+    observe::{
+        ClusterObjects, FreePlaceQuery, Observed, RestartRoomQuery, is_volume_managed_by_hand,
+        read_zone_of_node,
+    },
     plan::placement::FailureDomain,
 };
 
@@ -24,6 +32,22 @@ impl ReconcileRound<'_> {
             observed.zones.extend(zone.map(|zone| (node, zone)));
         }
         observed.free_places = self.count_free_places(observed).await.unwrap_or(0);
+    }
+
+    pub(super) async fn observe_restart_room(&self, objects: &mut ClusterObjects) {
+        let (ClusterObjects { observed, live }, desired) = (&*objects, self.desired);
+        let (ordinals, memory) = (observed.ordinals_awaiting_restart(), &self.context.memory);
+        let set = live.stateful_set.as_ref().filter(|_| !ordinals.is_empty() && !desired.paused);
+        let Some(set) = set else { return memory.forget_restart_room(self.cluster) };
+        let mut inputs = DefaultHasher::new();
+        observed.stateful_set.as_ref().map(|it| &it.template).hash(&mut inputs);
+        observed.pods.values().for_each(|it| (&it.uid, &it.node).hash(&mut inputs));
+        let (kube, inputs) = (&self.context.backend.kube, inputs.finish());
+        let found = ordinals.into_iter().map(async |ordinal| {
+            let query = RestartRoomQuery { kube, desired, observed, set, ordinal };
+            (ordinal, memory.room_to_restart(self.cluster, (ordinal, inputs), query.run()).await)
+        });
+        objects.observed.restart_room = join_all(found).await.into_iter().collect();
     }
 
     async fn count_free_places(&self, observed: &Observed) -> Option<usize> {

@@ -17,7 +17,7 @@
 //! | [`pod_cache`] | whether the cached pods are behind the API server |
 //! | [`quorum`] | whether the cluster had quorum, or since when it has had none |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
-//! | [`placement`] | the zones of nodes, and where members could move |
+//! | [`placement`] | the zones of nodes, and where members could move or restart |
 //! | [`data_comparison`] | whether the voters had the same data before a planned removal |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
@@ -91,6 +91,7 @@ struct ClusterReconcileMemory {
     pods_with_rejected_annotation: BTreeSet<String>,
     data_comparison: Option<Box<data_comparison::DataComparison>>,
     free_places: Option<(usize, Instant)>,
+    restart_room: BTreeMap<u32, placement::KnownRestartRoom>,
 }
 
 impl ReconcileMemory {

@@ -1,16 +1,27 @@
-//! Remembers the zones of nodes, and where members could move.
+//! Remembers the zones of nodes, and where members could move or restart.
 
-use std::{sync::PoisonError, time::Duration};
+use std::{collections::BTreeMap, sync::PoisonError, time::Duration};
 
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
-use crate::api::EtcdCluster;
+use crate::{api::EtcdCluster, observe::RestartRoom};
 
 /// A node does not move, but an administrator may label it late.
 const ZONE_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 const FREE_PLACES_REFRESH_INTERVALS: (Duration, Duration) =
     (Duration::from_secs(15), Duration::from_secs(600));
+
+/// The operator watches neither nodes nor the pods of other workloads.
+const RESTART_ROOM_REFRESH_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy)]
+pub(super) struct KnownRestartRoom {
+    /// A hash of the pod template and the members' places.
+    inputs: u64,
+    read_at: Instant,
+    room: RestartRoom,
+}
 
 pub(super) struct ZoneOfNode {
     zone: Option<String>,
@@ -47,6 +58,37 @@ impl ReconcileMemory {
         let count = count.await;
         self.with_cluster_memory(cluster, |it| it.free_places = Some((count, Instant::now())));
         count
+    }
+
+    /// Returns the recent result for this member and these `inputs`, or else that of `read`.
+    pub(crate) async fn room_to_restart(
+        &self,
+        cluster: &EtcdCluster,
+        (ordinal, inputs): (u32, u64),
+        read: impl Future<Output = RestartRoom>,
+    ) -> RestartRoom {
+        let known = self.with_cluster_memory(cluster, |it| it.restart_room.get(&ordinal).copied());
+        let is_fresh = |it: &KnownRestartRoom| {
+            it.inputs == inputs && it.read_at.elapsed() < RESTART_ROOM_REFRESH_INTERVAL
+        };
+        if let Some(known) = known.filter(is_fresh) {
+            return known.room;
+        }
+        let room = read.await;
+        if room == RestartRoom::Unread {
+            // A failed request must not undo a replacement that has begun.
+            return known
+                .map(|it| it.room)
+                .filter(|it| *it == RestartRoom::Missing)
+                .unwrap_or(room);
+        }
+        let known = KnownRestartRoom { inputs, read_at: Instant::now(), room };
+        self.with_cluster_memory(cluster, |it| it.restart_room.insert(ordinal, known));
+        room
+    }
+
+    pub(crate) fn forget_restart_room(&self, cluster: &EtcdCluster) {
+        self.with_cluster_memory(cluster, |it| it.restart_room = BTreeMap::new());
     }
 
     pub(crate) fn record_zone_of_node(&self, node: &str, zone: Option<String>) {

@@ -7,7 +7,9 @@
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
-        core::v1::{PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, Volume},
+        core::v1::{
+            PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, PodSpec, Volume,
+        },
     },
     apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
@@ -40,6 +42,24 @@ pub(crate) async fn dry_run_pod_and_claim_admission(
     }
     rejection_from_dry_run_create(kube, identity, &build_pod_for_dry_run(identity, set, ordinal)?)
         .await
+}
+
+pub(super) fn pod_spec_in_template(set: &StatefulSet) -> Option<&PodSpec> {
+    set.spec.as_ref()?.template.spec.as_ref()
+}
+
+/// Returns the spec that admission would give the next pod of member `ordinal`. `None` if the dry run fails.
+pub(super) async fn admitted_pod_spec(
+    kube: &Client,
+    identity: &ClusterIdentity,
+    set: &StatefulSet,
+    ordinal: u32,
+) -> Option<PodSpec> {
+    let mut pod = build_pod_for_dry_run(identity, set, ordinal)?;
+    // The API server returns no pod for a name that is taken.
+    pod.metadata.generate_name = pod.metadata.name.take();
+    let api: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
+    api.create(&PostParams { dry_run: true, ..PostParams::default() }, &pod).await.ok()?.spec
 }
 
 /// Builds the PVC as the StatefulSet controller does (`getPersistentVolumeClaims` in its `stateful_set_utils.go`).

@@ -26,7 +26,9 @@ mod predecessor;
 mod queries;
 mod repeated_recovery;
 mod restart_marks;
+mod restart_room;
 mod retained_claims;
+mod scheduling;
 mod seeds;
 mod split_brain;
 mod status_request;
@@ -104,6 +106,8 @@ pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
 pub(crate) use queries::advice_for_unbound_pvc;
 pub use restart_marks::RestartMarks;
+pub use restart_room::RestartRoom;
+pub(crate) use restart_room::RestartRoomQuery;
 pub(crate) use retained_claims::claims_of_last_members;
 pub use seeds::DataDirSeedPodView;
 pub use unowned::{DeletedClusterWithRetainedPvcs, UnownedObject};
@@ -216,6 +220,8 @@ pub struct Observed {
     pub zones: BTreeMap<String, String>,
     /// How many other nodes or zones could take a member with a new volume. Only observed while one of them has a majority.
     pub free_places: usize,
+    /// Whether the next pod of each member would find a node, by ordinal. Only observed while the member awaits a restart.
+    pub restart_room: BTreeMap<u32, RestartRoom>,
     /// The voters' IDs, grouped by equal data, if a comparison before a planned removal found that their data differs.
     pub diverged_voters: Vec<BTreeSet<u64>>,
     /// The status as last written.

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{Node, ResourceRequirements, Taint, Toleration};
+use k8s_openapi::api::core::v1::{Node, ResourceRequirements};
 use kube::{
     Api, Client, ResourceExt,
     api::ListParams,
     core::{Expression, Selector},
 };
 
-use super::volume_topology::term_matches_node;
+use super::scheduling::{SCHEDULED_RESOURCES, allocatable, allows_node, is_node_open};
 use crate::{
     api::PodTemplate,
     k8s::quantity::{effective_request, to_thousandths},
@@ -17,8 +17,8 @@ use crate::{
 };
 
 /// A Node lists all of its images, so thousands would exceed the operator's memory limit.
-const NODES_PER_PAGE: u32 = 50;
-const MAX_PAGES: usize = 10;
+pub(super) const NODES_PER_PAGE: u32 = 50;
+pub(super) const MAX_PAGES: usize = 10;
 
 /// Returns the node's zone, or `None` if it has none, no longer exists or may not be read.
 pub(crate) async fn read_zone_of_node(kube: &Client, name: &str) -> kube::Result<Option<String>> {
@@ -80,44 +80,22 @@ impl FreePlaceQuery<'_> {
         let rules =
             rules.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
         let most = if rules.is_some_and(|it| !it.is_empty()) { 1 } else { 2 };
-        let by_resource = ["cpu", "memory"].into_iter().filter_map(|name| {
-            let allocatable = node.status.as_ref()?.allocatable.as_ref()?.get(name)?;
+        let by_resource = SCHEDULED_RESOURCES.into_iter().filter_map(|name| {
             let request = effective_request(self.resources, name)?;
-            to_thousandths(allocatable)?.checked_div(to_thousandths(request)?)
+            allocatable(node, name)?.checked_div(to_thousandths(request)?)
         });
         by_resource.fold(most, i128::min)
     }
 
     fn accepts_members(&self, node: &Node) -> bool {
-        let Some(spec) = node.spec.as_ref().filter(|it| it.unschedulable != Some(true)) else {
-            return false;
-        };
-        let mut conditions = node.status.iter().flat_map(|it| it.conditions.iter().flatten());
-        let mut taints = spec.taints.iter().flatten().filter(|it| it.effect != "PreferNoSchedule");
-        let affinity = self.template.affinity.as_ref().and_then(|it| it.node_affinity.as_ref());
-        let required =
-            affinity.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-        conditions.any(|it| it.type_ == "Ready" && it.status == "True")
-            && taints.all(|taint| self.template.tolerations.iter().any(|it| tolerates(it, taint)))
-            && required.is_none_or(|it| {
-                it.node_selector_terms.iter().any(|term| term_matches_node(term, node))
-            })
+        let PodTemplate { affinity, tolerations, .. } = self.template;
+        is_node_open(node) && allows_node(affinity.as_ref(), tolerations, node)
     }
 }
 
 /// The spare member joins first, and may take up the room that the moved member needs.
 fn count_places(room: &BTreeMap<String, i128>) -> usize {
     if room.values().sum::<i128>() >= 2 { room.len() } else { 0 }
-}
-
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let is_empty_or =
-        |field: &Option<String>, of| field.as_ref().is_none_or(|it| it.is_empty() || it == of);
-    let value = |it: &Option<String>| it.clone().unwrap_or_default();
-    is_empty_or(&toleration.key, &taint.key)
-        && is_empty_or(&toleration.effect, &taint.effect)
-        && (toleration.operator.as_deref() == Some("Exists")
-            || value(&toleration.value) == value(&taint.value))
 }
 
 #[cfg(test)]

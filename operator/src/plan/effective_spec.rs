@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     TemplateRepair,
-    membership::{data_loss, external_members},
+    membership::{data_loss, external_members, failed_nodes::CONTAINER_CREATION_TIMEOUT},
     pods::{fence, login, lost_ca, maintenance},
     recovery::{quorum_loss::outage_start, wal_commit},
     restore::in_place,
@@ -26,10 +26,6 @@ use crate::{
 
 /// How long a pod may take to start before the operator applies the postponed edits that may repair it.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-
-/// Like [`POD_START_TIMEOUT`], for a pod that reports no error. That is also how a missing ConfigMap or a failing init
-/// container looks. The limit exceeds the six minutes that detaching a volume from a lost node takes.
-const CONTAINER_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// Words in a message of the scheduler or the kubelet, and the part of the pod template that can remove that obstacle.
 const REPAIRS_BY_SYMPTOM: [(&str, TemplateRepair); 9] = [

@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use super::{
     ClusterWithKnownMembers, Plan, Waiting,
-    membership::{corruption, data_loss::is_volume_unmountable, downtime},
+    membership::{
+        corruption, data_loss::is_volume_unmountable, downtime, failed_nodes::recorded_failed_nodes,
+    },
     pending_approvals::pending_approvals,
     pods::login::would_spec_give_operator_a_login,
 };
@@ -248,9 +250,8 @@ fn steps_for_failing_safety_backup(observed: &Observed) -> Vec<NextStep> {
 
 fn is_on_failed_node(desired: &Desired, observed: &Observed, member: &str) -> bool {
     let pod = desired.identity.ordinal_of_name(member).and_then(|it| observed.pods.get(&it));
-    let node = pod.and_then(|it| it.node.as_ref());
-    let change = observed.status.membership_change.as_ref();
-    node.zip(change).is_some_and(|(node, change)| change.failed_nodes.contains(node))
+    pod.and_then(|it| it.node.as_ref())
+        .is_some_and(|it| recorded_failed_nodes(observed).contains(it))
 }
 
 fn steps_for_failing_restore(desired: &Desired, observed: &Observed) -> Vec<NextStep> {

@@ -176,7 +176,7 @@ pub(super) fn add_linux_node_selector(selector: &mut Value) {
 }
 
 pub(crate) const OS_LABEL: &str = "kubernetes.io/os";
-pub(super) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
+pub(crate) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 fn pod_template_with_annotations(
     desired: &Desired,

@@ -231,3 +231,19 @@ fn a_seed_pod_is_force_deleted_only_once_the_kubelet_is_stopping_it() {
     it.seed(0).is_stopping = true;
     assert_eq!(it.deletion_mode(), Some(SeedPodDeletionMode::Forced));
 }
+
+#[test]
+fn the_only_seed_pod_leaves_a_node_that_cannot_set_it_up() {
+    let mut it = Bootstrap::new(1, 0);
+    it.nodes.push("slow".to_owned());
+    it.run(2, &[0]);
+    let pod = &mut it.seed(0).pod;
+    (pod.created, pod.started) = (Some(NOW), None);
+    pod.not_running_reason = Some("ContainerCreating".to_owned());
+    it.seconds = 599;
+    assert_eq!(it.next_step(), None);
+    it.seconds = 600;
+    assert_eq!(it.next_step(), Some(Step::DeleteClaims { ordinals: vec![0] }));
+    it.seed(0).pod.not_running_reason = Some("ImagePullBackOff".to_owned());
+    assert_eq!(it.next_step(), None, "another node would not help");
+}

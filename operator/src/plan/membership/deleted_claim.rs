@@ -27,14 +27,12 @@ pub(in crate::plan) fn would_pod_deletion_lose_data(
 /// A member that is removed while it is cut off keeps running, or seems to if its node is dead. Its pod may go if the
 /// operator has retained the volume, or a voter has the data.
 fn is_data_of_former_member_dispensable(observed: &Observed, ordinal: u32) -> bool {
-    let claim = observed.claims.get(&ordinal).filter(|it| {
-        it.kept == Some(DroppedMemberDataRetention::Volume) || has_voter_with_durable_data(observed)
-    });
-    let owner = claim.and_then(|it| it.data_of.as_ref());
-    let members = owner.zip(observed.membership.members());
-    members.is_some_and(|(owner, all)| {
-        all.iter().all(|it| Some(it.id) != parse_member_id(&owner.member))
-    })
+    let Some(claim) = observed.claims.get(&ordinal) else { return false };
+    let id = claim.data_of.as_ref().map(|it| parse_member_id(&it.member));
+    let members = id.zip(observed.membership.members());
+    members.is_some_and(|(id, all)| all.iter().all(|it| Some(it.id) != id))
+        && (claim.kept == Some(DroppedMemberDataRetention::Volume)
+            || has_voter_with_durable_data(observed))
 }
 
 pub(crate) fn name_of_member_with_deleted_pvc(

@@ -27,7 +27,7 @@ pub(super) fn plan_departure(
         Departure::PvcDeleted => RemovalReason::DataLost(DataLossEvidence::VolumeGoing),
         Departure::Down => RemovalReason::Down,
         Departure::VolumeOutdated => RemovalReason::VolumeOutdated,
-        Departure::Misplaced => RemovalReason::Misplaced,
+        Departure::Misplaced | Departure::CannotRestart => RemovalReason::Misplaced,
         Departure::Surplus => RemovalReason::ScaleDown,
     };
     if cluster.observed.leader() == Some(id) {
@@ -58,9 +58,7 @@ fn why_member_must_stay(
         }
         Departure::DataLost(loss) => format!("replace {name} ({loss})"),
         Departure::PvcDeleted => format!("replace {name} ({})", DataLossEvidence::VolumeGoing),
-        Departure::Down | Departure::VolumeOutdated | Departure::Misplaced => {
-            format!("replace {name}")
-        }
+        _ => format!("replace {name}"),
     };
     Some(fence::quorum_at_risk(cluster, step, steps::check_can_remove(cluster, id).err()?))
 }

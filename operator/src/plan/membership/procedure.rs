@@ -13,11 +13,14 @@ use super::{
     target::{Departure, Leaver, Target, choose_target},
     vacancy,
 };
-use crate::plan::{
-    Action, ClusterWithKnownMembers, Waiting,
-    outcome::{PlannerRuleOutcome, first_action_or_wait},
-    pods::{maintenance, restart_guard, rollout},
-    storage::{claim_template, outdated_volumes},
+use crate::{
+    observe::RestartRoom,
+    plan::{
+        Action, ClusterWithKnownMembers, Waiting,
+        outcome::{PlannerRuleOutcome, first_action_or_wait},
+        pods::{maintenance, restart_guard, rollout},
+        storage::{claim_template, outdated_volumes},
+    },
 };
 
 type Stage = fn(&ClusterWithKnownMembers<'_>, &Target<'_>, Timestamp) -> PlannerRuleOutcome;
@@ -131,6 +134,11 @@ fn why_replacement_must_wait(
                 template.or_else(|| rollout::describe_wait_before_disruption(cluster, &[]))?;
             let left = outdated_volumes::voters_with_outdated_pvc(cluster).count();
             Some(Waiting::VolumeReplacement { left, why })
+        }
+        Departure::CannotRestart => {
+            let why = rollout::describe_wait_before_disruption(cluster, &[])?;
+            let left = observed.restart_room.values().filter(|it| **it == RestartRoom::Missing);
+            Some(Waiting::VolumeReplacement { left: left.count(), why })
         }
         _ => rollout::describe_wait_before_disruption(cluster, &[])
             .map(|why| Waiting::Moving { member: member(), why }),

@@ -15,10 +15,10 @@ use super::{
 };
 use crate::{
     etcd::Member,
-    observe::{DroppedMemberDataRetention, VolumeReachability},
+    observe::{DroppedMemberDataRetention, RestartRoom, VolumeReachability},
     plan::{
         ClusterWithKnownMembers, DataLossEvidence, PreferredPlace, Waiting,
-        pods::{fence, maintenance},
+        pods::{fence, maintenance, rollout},
         storage::{claim_template, outdated_volumes},
     },
 };
@@ -34,6 +34,8 @@ pub(super) enum Departure {
     VolumeOutdated,
     /// Its node or zone would leave the cluster less tolerant than it was before the change.
     Misplaced,
+    /// It needs a restart, but no node that can mount its volume would take the new pod.
+    CannotRestart,
     Surplus,
 }
 
@@ -75,6 +77,7 @@ pub(in crate::plan) fn choose_target<'a>(
         // With a dead voter, a spare adds no tolerance: four voters tolerate no more failures than three.
         let has_one_spare_at_most = cluster.members.len() <= size as usize + 1;
         let planned = voter_with_outdated_pvc(cluster, now);
+        let planned = planned.or_else(|| voter_that_cannot_restart(cluster, now));
         let planned = planned.or_else(|| misplaced_voter(cluster, &spread));
         planned.filter(|_| has_one_spare_at_most && !downtime::has_dead_voter(cluster, now))
     });
@@ -95,7 +98,7 @@ pub(in crate::plan) fn choose_target<'a>(
         vacancy: (needs_member && !cluster.has_learners()).then(|| cluster.lowest_free_ordinal()),
         place: spread.preferred_place(
             replaced.is_some_and(|it| it.why == Departure::Misplaced),
-            find_failed_nodes(cluster, now),
+            find_failed_nodes(cluster.observed, now),
         ),
         spread,
     }
@@ -192,13 +195,33 @@ fn are_all_voter_pvcs_deleted(cluster: &ClusterWithKnownMembers<'_>) -> bool {
 }
 
 /// The leader goes last, so that leadership moves only once.
+fn next_to_replace<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+    voters: impl Iterator<Item = (u32, &'a Member)>,
+) -> Option<(u32, &'a Member)> {
+    voters.max_by_key(|(ordinal, it)| (Some(it.id) != cluster.observed.leader(), *ordinal))
+}
+
+fn voter_that_cannot_restart<'a>(
+    cluster: &ClusterWithKnownMembers<'a>,
+    now: Timestamp,
+) -> Option<Leaver<'a>> {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    let voters = cluster.voters().filter(|(ordinal, _)| {
+        *ordinal < desired.size
+            && observed.room_to_restart(*ordinal) == RestartRoom::Missing
+            && rollout::is_restart_wanted(cluster, *ordinal, now)
+    });
+    let next = next_to_replace(cluster, voters)?;
+    claim_template::may_replace_serving_members(cluster).then(|| Departure::CannotRestart.of(next))
+}
+
 fn voter_with_outdated_pvc<'a>(
     cluster: &ClusterWithKnownMembers<'a>,
     now: Timestamp,
 ) -> Option<Leaver<'a>> {
     let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
-    let voters = outdated_volumes::voters_with_outdated_pvc(cluster);
-    let next = voters.max_by_key(|(ordinal, it)| (Some(it.id) != observed.leader(), *ordinal))?;
+    let next = next_to_replace(cluster, outdated_volumes::voters_with_outdated_pvc(cluster))?;
     // A spare on an outdated PVC does not wait for the claim template, whose update a policy may forbid.
     let is_spare_useless = outdated_volumes::is_claim_template_outdated(desired, observed)
         && outdated_volumes::has_outdated_volume(cluster, desired.size)

@@ -34,7 +34,10 @@ const RELAXED_RULE_ADVICE: &str = "The other members keep their anti-affinity un
 /// Returns the vacancy, if its pod must have a node before anything else happens.
 pub(super) fn candidate(cluster: &ClusterWithKnownMembers<'_>, target: &Target<'_>) -> Option<u32> {
     let unscheduled = cluster.recorded_unscheduled_ordinal();
-    target.vacancy.filter(|it| target.down.is_some() || unscheduled == Some(*it))
+    // The node that the spare gets may also let the member restart, and then no data has to move.
+    let cannot_restart = target.replaced.is_some_and(|it| it.why == Departure::CannotRestart);
+    let is_probe = |it| cannot_restart && it == cluster.desired.size;
+    target.vacancy.filter(|it| target.down.is_some() || unscheduled == Some(*it) || is_probe(*it))
 }
 
 /// Returns the number of pods: one for each member, and the candidate unless it has to yield or to be recreated.
@@ -136,9 +139,11 @@ pub(super) fn why_member_cannot_join(
     {
         return Some(waiting);
     }
-    if cluster.recorded_unscheduled_ordinal() == Some(ordinal) {
+    if cluster.recorded_unscheduled_ordinal() == Some(ordinal)
+        || candidate(cluster, target) == Some(ordinal)
+    {
         let has_node = observed.pods.get(&ordinal).is_some_and(|pod| {
-            let has_failed = |it| recorded_failed_nodes(cluster).contains(it) && !pod.has_run();
+            let has_failed = |it| recorded_failed_nodes(observed).contains(it) && !pod.has_run();
             pod.node.as_ref().is_some_and(|it| !has_failed(it))
         });
         let has_volume =
@@ -165,7 +170,8 @@ fn wait_for_room(
     let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     let pod = observed.pods.get(&ordinal).filter(|it| it.is_unschedulable());
     let recorded = cluster.recorded_unscheduled_member().map(|it| it.message.clone());
-    let why = pod.map(|_| observed.unresponsive_reason(ordinal)).or(recorded).unwrap_or_default();
+    let why = recorded.filter(|_| pod.is_none());
+    let why = why.unwrap_or_else(|| observed.unresponsive_reason(ordinal));
     let why = match pod.is_some_and(PodView::is_repelled_by_other_pods)
         && desired.maintenance.is_some()
     {
@@ -177,6 +183,14 @@ fn wait_for_room(
         Some(it) if it.why == Departure::VolumeOutdated && ordinal == desired.size => {
             Waiting::NoRoomForSpare {
                 why: format!("the operator withdrew {member}, which cannot run ({why})"),
+            }
+        }
+        Some(it) if it.why == Departure::CannotRestart && ordinal == desired.size => {
+            let stuck = desired.identity.member_name(it.ordinal);
+            let cause = format!("no node that can mount the volume of {stuck} fits its new pod");
+            Waiting::NoRoom {
+                member: member.clone(),
+                why: format!("{why}. {member} is a spare, because {cause}"),
             }
         }
         _ => Waiting::NoRoom { member, why },

@@ -2,10 +2,13 @@
 
 use super::template;
 use crate::{
-    observe::Observed,
+    observe::{Observed, PodView, RestartRoom},
     plan::{Action, RestartReason, Waiting, outcome::PlannerRuleOutcome},
     validate::Desired,
 };
+
+/// After this many container restarts, the operator assumes that only recreating the pod can repair the member.
+pub(super) const RESTARTS_BEFORE_POD_RECREATION: u32 = 3;
 
 pub(super) const STATEFUL_SET_SYNC_WAIT_REASON: &str =
     "the StatefulSet controller has seen the new template";
@@ -15,8 +18,19 @@ pub(in crate::plan) fn action_to_restart_pod(
     ordinal: u32,
     why: RestartReason,
 ) -> Option<Action> {
+    use RestartReason::{HeldBack, MarkedInactive, Stranded};
     let uid = observed.pods.get(&ordinal)?.uid.clone();
-    Some(Action::RestartPod { ordinal, uid, why })
+    let only_saves_time = matches!(why, HeldBack | Stranded | MarkedInactive);
+    let is_harmful = only_saves_time && is_better_off_in_old_pod(observed, ordinal);
+    (!is_harmful).then_some(Action::RestartPod { ordinal, uid, why })
+}
+
+/// Whether the member may recover in its current pod, while a new one would find no node. A member that keeps exiting
+/// loses nothing, and its Pending pod can make an autoscaler add a node.
+pub(super) fn is_better_off_in_old_pod(observed: &Observed, ordinal: u32) -> bool {
+    let may_recover = |it: &PodView| it.running || it.restarts < RESTARTS_BEFORE_POD_RECREATION;
+    observed.room_to_restart(ordinal) == RestartRoom::Missing
+        && observed.pods.get(&ordinal).is_some_and(may_recover)
 }
 
 /// Returns the action that restarts an outdated pod. Returns `None` while the StatefulSet controller would still

@@ -2,7 +2,7 @@
 //!
 //! Invariant: such a member's pod is never restarted, because the PVC disappears with the pod.
 
-use super::{fence, lost_ca};
+use super::{fence, lost_ca, restart::RESTARTS_BEFORE_POD_RECREATION};
 use crate::{
     api::NextStep,
     etcd::Member,
@@ -104,9 +104,6 @@ pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) ->
     let needs_restart = advice_if_restart_would_lose_data(desired, observed);
     needs_restart.map(|(waiting, _)| waiting).or_else(replaceable)
 }
-
-/// After this many container restarts, the operator assumes that only recreating the pod can repair the member.
-const RESTARTS_BEFORE_POD_RECREATION: u32 = 3;
 
 /// Returns advice for the user if a member whose PVC was deleted needs a restart before its replacement can join. The
 /// operator leaves that restart to the user, because deleting the pod destroys the member's copy of the data.

@@ -4,9 +4,9 @@
 //! Invariants:
 //! - A healthy member is restarted only while all others are healthy, ready and caught up, and no membership change is
 //!   in progress.
+//! - A healthy member is not restarted if its new pod would find no node. The membership procedure replaces it instead.
 //! - The leader goes last, after transferring leadership to a member that runs the new template.
-//! - A member that is not running is restarted without these checks: the edit may fix it (a reverted bad image), and
-//!   the restart cannot make things worse.
+//! - A member that is not running is restarted without the other checks: the edit may fix it (a reverted bad image).
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     api::version::EtcdVersion,
     etcd::Member,
-    observe::{Observed, PodView},
+    observe::{Observed, PodView, RestartRoom},
     plan::{
         Action, ClusterWithKnownMembers, RestartReason, Waiting,
         cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER,
@@ -60,10 +60,7 @@ pub(in crate::plan) fn restart_broken_member(
     let found = cluster.members.iter().find(|(ordinal, member)| {
         let pod = observed.pods.get(*ordinal);
         pod.is_some_and(|pod| {
-            needs_restart(desired, observed, pod)
-                && !is_pvc_terminating_without_data(desired, observed, **ordinal)
-                && useless(**ordinal, member, pod)
-                && would_restart_change_pod(desired, observed, pod, now)
+            useless(**ordinal, member, pod) && may_restart_repair(desired, observed, **ordinal, now)
         })
     });
     let Some((ordinal, _)) = found else { return PlannerRuleOutcome::Settled };
@@ -86,30 +83,28 @@ fn are_all_unhealthy_voters_outdated(cluster: &ClusterWithKnownMembers<'_>) -> b
     unhealthy.all(|id| cluster.voters().any(|(ordinal, it)| it.id == id && is_outdated(ordinal)))
 }
 
-/// Whether the member's PVC is terminating and holds none of the member's data.
-///
-/// Such a member must be replaced, not restarted. The executor refuses to restart a pod whose PVC is terminating, so a
-/// rollout would retry the restart forever and block the replacement.
-fn is_pvc_terminating_without_data(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
-    observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
-        && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
-}
-
-/// Whether recreating the outdated `pod` would achieve anything.
-///
-/// Normally true. But while a spec edit is postponed, the StatefulSet keeps its old pod template, so a new pod may be
-/// identical to `pod`. The result is then true only if `pod` is misconfigured, differs from that template, or has a
-/// restart request from the user.
-fn would_restart_change_pod(
+/// Whether recreating the pod of a broken member could achieve anything.
+fn may_restart_repair(
     desired: &Desired,
     observed: &Observed,
-    pod: &PodView,
+    ordinal: u32,
     now: Timestamp,
 ) -> bool {
-    pod.misconfigured
-        || pod.restart_asked
-        || template::differs_from_stateful_set_template(observed, pod)
-        || !effective_spec::must_keep_current_pod_template(desired, observed, now)
+    let Some(pod) = observed.pods.get(&ordinal) else { return false };
+    // While a spec edit is postponed, the StatefulSet keeps its old template, so a new pod may be identical.
+    let would_change = || {
+        pod.misconfigured
+            || pod.restart_asked
+            || template::differs_from_stateful_set_template(observed, pod)
+            || !effective_spec::must_keep_current_pod_template(desired, observed, now)
+    };
+    // The executor never restarts a pod on a terminating PVC, so the attempts would block the member's replacement.
+    let must_be_replaced = observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
+        && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal);
+    needs_restart(desired, observed, pod)
+        && !must_be_replaced
+        && !restart::is_better_off_in_old_pod(observed, ordinal)
+        && would_change()
 }
 
 /// Restarts a member once the StatefulSet's pod template matches the spec. If spec edits are postponed, no
@@ -141,11 +136,9 @@ pub(in crate::plan) fn restart_broken_pod_during_quorum_loss(
         return None;
     }
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
-        needs_restart(desired, observed, pod)
-            && !is_pvc_terminating_without_data(desired, observed, **ordinal)
-            && !is_pod_status_stale(observed, **ordinal, pod)
+        !is_pod_status_stale(observed, **ordinal, pod)
             && (!pod.running || is_pod_unready_during_long_outage(observed, **ordinal, now))
-            && would_restart_change_pod(desired, observed, pod, now)
+            && may_restart_repair(desired, observed, **ordinal, now)
     })?;
     restart_with_synced_or_kept_template(desired, observed, *ordinal, now).into_action()
 }
@@ -168,6 +161,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         !deleted_claim::would_pod_deletion_lose_data(desired, cluster.observed, *ordinal)
     };
     let outdated = prefer(cluster.voters().filter(is_outdated).collect(), keeps_data);
+    let outdated = prefer(outdated, |it| has_room_to_restart(cluster.observed, it.0));
     let is_asked = |(ordinal, _): &(u32, &Member)| {
         cluster.observed.pods.get(ordinal).is_some_and(|pod| pod.restart_asked)
     };
@@ -194,17 +188,29 @@ pub(in crate::plan) fn is_restart_due(
     cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
 ) -> bool {
+    let is_due =
+        |it| is_restart_wanted(cluster, it, now) && has_room_to_restart(cluster.observed, it);
+    !cluster.is_change_in_progress() && cluster.voters().any(|(ordinal, _)| is_due(ordinal))
+}
+
+/// Whether the member needs a restart that does not wait for the user.
+pub(in crate::plan) fn is_restart_wanted(
+    cluster: &ClusterWithKnownMembers<'_>,
+    ordinal: u32,
+    now: Timestamp,
+) -> bool {
     let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
-    let is_due = |ordinal, pod: &PodView| {
+    observed.pods.get(&ordinal).is_some_and(|pod| {
         needs_restart(desired, observed, pod)
+            && !is_rendered_by_newer_operator(observed)
             && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
             && (pod.restart_asked
                 || !effective_spec::must_keep_current_pod_template(desired, observed, now))
-    };
-    let mut pods = cluster.voters().filter_map(|(it, _)| Some((it, observed.pods.get(&it)?)));
-    !cluster.is_change_in_progress()
-        && !is_rendered_by_newer_operator(observed)
-        && pods.any(|(ordinal, pod)| is_due(ordinal, pod))
+    })
+}
+
+pub(in crate::plan) fn has_room_to_restart(observed: &Observed, ordinal: u32) -> bool {
+    observed.room_to_restart(ordinal) == RestartRoom::Available
 }
 
 /// Returns the preferred items, or all if none is preferred.
@@ -249,12 +255,10 @@ fn restart_healthy_member(
             ));
         }
     }
-    let unready = || {
-        let unsaved = upgrade_blocker_if_backup_incomplete(cluster.observed)
-            .or_else(|| why_rejected_writes_block_upgrade(cluster));
-        unsaved.or_else(|| why_downgrade_must_wait(cluster)).filter(|_| !keeps_version)
-    };
-    if let Some(why) = describe_wait_before_disruption(cluster, &[]).or_else(unready) {
+    let blocker = describe_wait_before_disruption(cluster, &[])
+        .or_else(|| why_version_must_stay(cluster).filter(|_| !keeps_version))
+        .or_else(|| why_new_pod_may_find_no_node(observed, ordinal));
+    if let Some(why) = blocker {
         return wait(why);
     }
     if let Err(refusal) = cluster.gate.check_restart(member.id) {
@@ -276,6 +280,24 @@ fn restart_healthy_member(
             || wait("another voter can take over leadership".to_owned()),
             PlannerRuleOutcome::Act,
         )
+}
+
+fn why_new_pod_may_find_no_node(observed: &Observed, ordinal: u32) -> Option<String> {
+    let why = match observed.room_to_restart(ordinal) {
+        RestartRoom::Available => return None,
+        RestartRoom::Missing => "a node that can mount its volume fits its new pod",
+        RestartRoom::Unread => "the API server lets the operator check that its new pod has a node",
+    };
+    Some(why.to_owned())
+}
+
+/// Returns what to wait for before a member may restart on another etcd version.
+pub(in crate::plan) fn why_version_must_stay(
+    cluster: &ClusterWithKnownMembers<'_>,
+) -> Option<String> {
+    upgrade_blocker_if_backup_incomplete(cluster.observed)
+        .or_else(|| why_rejected_writes_block_upgrade(cluster))
+        .or_else(|| why_downgrade_must_wait(cluster))
 }
 
 /// Returns the rejection of the user's rollback, if restarting `member` would continue the upgrade that they tried to

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::outdated_volumes as volumes;
 use crate::plan::{
     Action, ClusterWithKnownMembers, effective_spec,
-    pods::{fence, maintenance, rollout},
+    pods::{maintenance, rollout},
 };
 
 /// Whether a voter's PVC must be replaced and nothing blocks that, such as an invalid spec or a `NOSPACE` alarm.
@@ -21,12 +21,15 @@ pub(in crate::plan) fn may_replace_outdated_pvcs(
         && desired.refused.is_none()
         && !(volumes::is_claim_template_outdated(desired, observed)
             && is_stateful_set_recreation_blocked(cluster, now))
-        && cluster.external_members.is_empty()
         && volumes::database_size_if_too_large_to_shrink(desired, observed).is_none()
-        && !observed.has_nospace_alarm()
+        && may_replace_serving_members(cluster)
+}
+
+pub(in crate::plan) fn may_replace_serving_members(cluster: &ClusterWithKnownMembers<'_>) -> bool {
+    cluster.external_members.is_empty()
+        && !cluster.observed.has_nospace_alarm()
         // A fence that names the spare would take effect once the spare has joined, and withdraw it again.
-        && desired.fenced.is_empty()
-        && fence::why_fence_delays_scaling(cluster).is_none()
+        && cluster.desired.fenced.is_empty()
 }
 
 /// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod

@@ -45,7 +45,7 @@ pub(in crate::plan) fn defragment_or_disarm_nospace_alarm(
     }
     let is_full = observed.has_nospace_alarm();
     let absent = if is_full { downtime::absent_voters(cluster, now) } else { Vec::new() };
-    let restart = full_database::restart_member_for_higher_quota(cluster, &absent);
+    let restart = full_database::restart_member_to_end_alarm(cluster, &absent);
     if !matches!(restart, PlannerRuleOutcome::Settled) {
         return restart;
     }

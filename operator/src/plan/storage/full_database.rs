@@ -4,7 +4,7 @@
 //! time, but do not wait for one that is absent anyway, because writes are already down.
 
 use crate::{
-    observe::{Observed, PodView},
+    observe::Observed,
     plan::{
         ClusterWithKnownMembers, RestartReason, Waiting,
         membership::{deleted_claim::would_pod_deletion_lose_data, steps},
@@ -23,7 +23,7 @@ pub(in crate::plan) fn released_quota(desired: &Desired, observed: &Observed) ->
 }
 
 /// Restarts the next voter whose new pod may end the alarm. The leader goes last.
-pub(super) fn restart_member_for_higher_quota(
+pub(super) fn restart_member_to_end_alarm(
     cluster: &ClusterWithKnownMembers<'_>,
     absent: &[u64],
 ) -> PlannerRuleOutcome {
@@ -36,7 +36,7 @@ pub(super) fn restart_member_for_higher_quota(
         return PlannerRuleOutcome::Settled;
     }
     let voters = cluster.voters().filter(|it| !absent.contains(&it.1.id));
-    let pending = voters.filter(|it| may_restart_help(desired, observed, it.0));
+    let pending = voters.filter(|it| may_restart_help(cluster, it.0));
     let next = pending.max_by_key(|(ordinal, it)| (Some(it.id) != observed.leader(), *ordinal));
     let Some((ordinal, member)) = next else { return PlannerRuleOutcome::Settled };
     if let Some(why) = rollout::describe_wait_before_disruption(cluster, absent) {
@@ -58,26 +58,28 @@ pub(super) fn restart_member_for_higher_quota(
 }
 
 /// Whether a new pod may have a higher quota, or a patch release, without which defragmentation can be unsafe.
-fn may_restart_help(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+fn may_restart_help(cluster: &ClusterWithKnownMembers<'_>, ordinal: u32) -> bool {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let reported = observed.databases.get(&ordinal).map(|it| it.quota).filter(|it| *it > 0);
     let quota = reported.or(pod.quota).unwrap_or_default();
+    let raises_quota = quota < desired.options.effective_quota_bytes();
     let image = observed.stateful_set.as_ref().and_then(|it| it.image.as_deref());
-    let helps = match pod.image.as_deref() == image {
-        true => quota < desired.options.effective_quota_bytes(),
-        false => is_usable_patch_release(observed, pod, image),
+    let versions =
+        pod.image.as_deref().and_then(version_from_image).zip(image.and_then(version_from_image));
+    let mut upgraded = observed.pods.values().filter(|it| it.image.as_deref() == image);
+    let helps = match versions {
+        _ if pod.image.as_deref() == image => raises_quota,
+        Some((old, new)) if old < new && upgraded.all(|it| it.running || it.node.is_none()) => {
+            // etcd raises the cluster version only once every member runs the new one, so an absent member can return.
+            let may_upgrade =
+                !desired.is_rollback_rejected && rollout::why_version_must_stay(cluster).is_none();
+            old.minor == new.minor || raises_quota && may_upgrade
+        }
+        _ => false,
     };
     helps
         && template::differs_from_stateful_set_template(observed, pod)
+        && rollout::has_room_to_restart(observed, ordinal)
         && !would_pod_deletion_lose_data(desired, observed, ordinal)
-}
-
-/// Whether `image` is a later patch release than that of `pod`, and runs wherever it was tried. Other version changes
-/// have checks of their own.
-fn is_usable_patch_release(observed: &Observed, pod: &PodView, image: Option<&str>) -> bool {
-    let version = |image: Option<&str>| version_from_image(image?);
-    let versions = version(pod.image.as_deref()).zip(version(image));
-    let mut upgraded = observed.pods.values().filter(|it| it.image.as_deref() == image);
-    versions.is_some_and(|(old, new)| old.minor == new.minor && old < new)
-        && upgraded.all(|it| it.running || it.node.is_none())
 }
