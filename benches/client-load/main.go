@@ -40,6 +40,8 @@ type result struct {
 
 func connect() *clientv3.Client {
 	config := clientv3.Config{Endpoints: strings.Split(*endpoints, ","), DialTimeout: *timeout, Logger: zap.NewNop()}
+	// The keepalive that the manual asks for.
+	config.DialKeepAliveTime, config.DialKeepAliveTimeout = 10*time.Second, 3*time.Second
 	config.Username, config.Password, _ = strings.Cut(*user, ":")
 	if *certs != "" {
 		files := transport.TLSInfo{
