@@ -3,6 +3,7 @@
 //! Invariants: the order is the same with and without quorum. If a member's PVC was deleted, no rule deletes the
 //! member's pod, because the data would be deleted with it.
 
+use Rule::{Always, Either, WithQuorum};
 use jiff::Timestamp;
 
 use super::{
@@ -19,111 +20,85 @@ use super::{
 };
 use crate::{observe::Observed, validate::Desired};
 
-/// A planner rule that runs while the membership is known.
-type PlannerRuleWithQuorum = fn(&ClusterWithKnownMembers<'_>, Timestamp) -> PlannerRuleOutcome;
-/// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
-type PlannerRuleForQuorumLoss = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
+type QuorumRule = fn(&ClusterWithKnownMembers<'_>, Timestamp) -> PlannerRuleOutcome;
+/// A rule that needs no quorum. It may only take harmless actions that could end an outage.
+type Repair = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
+
+#[derive(Clone, Copy)]
+enum Rule {
+    WithQuorum(QuorumRule),
+    Always(Repair),
+    /// The first runs while the membership is known, and the second otherwise.
+    Either(QuorumRule, Repair),
+}
 
 const CLAIM_TEMPLATE_RULE: &str = "update the volume claim template";
 const ROLLING_RESTART_RULE: &str = "restart outdated members";
 
 /// The rules in priority order: repairs of pods, the membership procedure, and, once the
 /// membership is stable, rolling restarts and defragmentation.
-const PLANNER_RULES_BY_PRIORITY: [(&str, PlannerRuleWithQuorum, Option<PlannerRuleForQuorumLoss>);
-    19] = [
+const PLANNER_RULES_BY_PRIORITY: [(&str, Rule); 19] = [
     (
         "restart unusable pods",
-        unusable_pod::restart_pod_that_cannot_start_etcd,
-        Some(unusable_pod::plan_restart_of_pod_with_lost_volume),
+        Either(
+            unusable_pod::restart_pod_that_cannot_start_etcd,
+            unusable_pod::plan_restart_of_pod_with_lost_volume,
+        ),
     ),
-    (
-        "restart pods that block another member's pod",
-        |cluster, _| {
-            PlannerRuleOutcome::from(blocking_pod::restart_pod_blocking_member_pod(cluster))
-        },
-        Some(|desired, observed, _| {
-            blocking_pod::restart_blocking_pod_during_quorum_loss(desired, observed)
-        }),
-    ),
+    ("restart pods that block another member's pod", Always(blocking_pod::restart_blocking_pod)),
     (
         "restart broken members with an outdated template",
-        rollout::restart_broken_member,
-        Some(rollout::restart_broken_pod_during_quorum_loss),
+        Either(rollout::restart_broken_member, rollout::restart_broken_pod_during_quorum_loss),
     ),
     (
         "restart members that trust only lost CAs",
-        |&ClusterWithKnownMembers { desired, observed, .. }, now| {
-            PlannerRuleOutcome::from(lost_ca::restart_member_trusting_only_lost_cas(
-                desired, observed, now,
-            ))
-        },
-        Some(lost_ca::restart_member_trusting_only_lost_cas),
+        Always(lost_ca::restart_member_trusting_only_lost_cas),
     ),
     (
         "skip the restart back-off of containers",
-        |&ClusterWithKnownMembers { desired, observed, .. }, now| {
-            PlannerRuleOutcome::from(crash_backoff::recreate_pod_to_skip_backoff(
-                desired, observed, now,
-            ))
-        },
-        Some(crash_backoff::recreate_pod_to_skip_backoff),
+        Always(crash_backoff::recreate_pod_to_skip_backoff),
     ),
     (
         "start members that are no longer fenced",
-        |&ClusterWithKnownMembers { desired, observed, .. }, _| {
-            PlannerRuleOutcome::from(fence::restart_unfenced_member(desired, observed))
-        },
-        Some(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
+        Always(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
     ),
     (
         "make the kubelet resync a stuck pod",
-        |cluster, now| {
-            PlannerRuleOutcome::from(crash_backoff::wake_kubelet_for_stuck_pod(
-                cluster.observed,
-                now,
-            ))
-        },
-        Some(|_, observed, now| crash_backoff::wake_kubelet_for_stuck_pod(observed, now)),
+        Always(|_, observed, now| crash_backoff::wake_kubelet_for_stuck_pod(observed, now)),
     ),
     (
         "break a startup deadlock of new members",
-        |cluster, now| {
-            PlannerRuleOutcome::from(startup_deadlock::restart_deadlocked_member(cluster, now))
-        },
-        None,
+        WithQuorum(|it, now| startup_deadlock::restart_deadlocked_member(it, now).into()),
     ),
     (
         "restart isolated members",
-        |cluster, now| {
-            PlannerRuleOutcome::from(isolated_member::restart_isolated_voter(cluster, now))
-        },
-        Some(isolated_member::restart_isolated_voter_if_leaderless),
+        Either(
+            |it, now| isolated_member::restart_isolated_voter(it, now).into(),
+            isolated_member::restart_isolated_voter_if_leaderless,
+        ),
     ),
-    ("disarm CORRUPT alarms", |cluster, _| corruption::clear_corrupt_alarm(cluster), None),
-    ("update peer URLs", |cluster, _| peer_urls::update_peer_url(cluster), None),
-    ("change the membership", procedure::next_membership_step, None),
+    ("disarm CORRUPT alarms", WithQuorum(|it, _| corruption::clear_corrupt_alarm(it))),
+    ("update peer URLs", WithQuorum(|it, _| peer_urls::update_peer_url(it))),
+    ("change the membership", WithQuorum(procedure::next_membership_step)),
     (
         "remove external members",
-        |cluster, _| external_members::remove_external_member_if_approved(cluster),
-        None,
+        WithQuorum(|it, _| external_members::remove_external_member_if_approved(it)),
     ),
-    ("stop fenced members", |cluster, _| fence::stop_next_fenced_member(cluster), None),
+    ("stop fenced members", WithQuorum(|it, _| fence::stop_next_fenced_member(it))),
     (
         ROLLING_RESTART_RULE,
-        rollout::restart_next_outdated_member,
-        Some(|desired, observed, _| login::restart_member_to_enable_login(desired, observed)),
+        Either(rollout::restart_next_outdated_member, |desired, observed, _| {
+            login::restart_member_to_enable_login(desired, observed)
+        }),
     ),
-    ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
-    ("reclaim database space", defragment::defragment_or_disarm_nospace_alarm, None),
+    ("prepare an etcd downgrade", WithQuorum(downgrade::prepare_downgrade)),
+    ("reclaim database space", WithQuorum(defragment::defragment_or_disarm_nospace_alarm)),
     // Late, because a role or a policy that forbids this must not block the other rules.
     (
         CLAIM_TEMPLATE_RULE,
-        |cluster, now| {
-            PlannerRuleOutcome::from(claim_template::plan_claim_template_update(cluster, now))
-        },
-        None,
+        WithQuorum(|it, now| claim_template::plan_claim_template_update(it, now).into()),
     ),
-    ("wait for peer URL updates", |cluster, _| peer_urls::wait_for_peer_url_updates(cluster), None),
+    ("wait for peer URL updates", WithQuorum(|it, _| peer_urls::wait_for_peer_url_updates(it))),
 ];
 
 /// Every name that [`Plan::rule`](super::Plan::rule) can have.
@@ -150,11 +125,15 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
     }
     let (mut addition, mut waiting) = (None, None);
     let has_unhealthy_voter = cluster.gate.unhealthy_voters().next().is_some();
-    for (name, rule, _) in PLANNER_RULES_BY_PRIORITY {
+    for (name, rule) in PLANNER_RULES_BY_PRIORITY {
         if addition.is_some() && name == CLAIM_TEMPLATE_RULE {
             break;
         }
-        match restart_guard::guard_outcome(cluster, rule(cluster, now)) {
+        let outcome = match rule {
+            WithQuorum(rule) | Either(rule, _) => rule(cluster, now),
+            Always(repair) => repair(desired, observed, now).into(),
+        };
+        match restart_guard::guard_outcome(cluster, outcome) {
             action @ PlannerRuleOutcome::Act(Action::AddLearner { .. }) if has_unhealthy_voter => {
                 addition = Some((action, Some(name)));
             }
@@ -200,11 +179,9 @@ pub(super) fn find_repair_safe_without_quorum(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<(Action, &'static str)> {
-    let mut rules = PLANNER_RULES_BY_PRIORITY
-        .into_iter()
-        .filter_map(|(name, _, unknown)| Some((name, unknown?)));
-    let found = rules.find_map(|(name, rule)| {
-        let action = rule(desired, observed, now)?;
+    let found = PLANNER_RULES_BY_PRIORITY.into_iter().find_map(|(name, rule)| {
+        let (Always(repair) | Either(_, repair)) = rule else { return None };
+        let action = repair(desired, observed, now)?;
         Some((
             restart_guard::replace_restart_that_would_lose_data(desired, observed, action).ok()?,
             name,

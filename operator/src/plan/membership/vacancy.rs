@@ -139,8 +139,7 @@ pub(super) fn why_member_cannot_join(
     {
         return Some(waiting);
     }
-    if cluster.recorded_unscheduled_ordinal() == Some(ordinal)
-        || candidate(cluster, target) == Some(ordinal)
+    if [cluster.recorded_unscheduled_ordinal(), candidate(cluster, target)].contains(&Some(ordinal))
     {
         let has_node = observed.pods.get(&ordinal).is_some_and(|pod| {
             let has_failed = |it| recorded_failed_nodes(observed).contains(it) && !pod.has_run();

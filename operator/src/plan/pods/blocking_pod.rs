@@ -9,40 +9,30 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
+
 use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, ClusterWithKnownMembers, RestartReason},
+    plan::{Action, RestartReason},
     resources::member_config,
     validate::Desired,
 };
 
-pub(in crate::plan) fn restart_pod_blocking_member_pod(
-    cluster: &ClusterWithKnownMembers<'_>,
-) -> Option<Action> {
-    restart_pod_that_blocks_stateful_set(
-        cluster.observed,
-        &cluster.members.keys().copied().collect(),
-    )
-}
-
-/// In a cluster without quorum, restarts a stuck pod that keeps the StatefulSet from creating a member's pod. Because
-/// etcd's member list is unavailable without quorum, every ordinal that has an etcd configuration file is assumed to be
-/// a member.
-pub(in crate::plan) fn restart_blocking_pod_during_quorum_loss(
+/// Without etcd's member list, every ordinal that has a configuration file is assumed to be a member.
+pub(in crate::plan) fn restart_blocking_pod(
     desired: &Desired,
     observed: &Observed,
+    _: Timestamp,
 ) -> Option<Action> {
-    let files = observed.config.iter().flat_map(|files| files.keys());
-    let members = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
-    (desired.size > 0)
-        .then(|| restart_pod_that_blocks_stateful_set(observed, &members.collect()))?
-}
-
-fn restart_pod_that_blocks_stateful_set(
-    observed: &Observed,
-    members: &BTreeSet<u32>,
-) -> Option<Action> {
+    let identity = &desired.identity;
+    let files = observed.config.iter().flat_map(|it| it.keys()).filter(|_| desired.size > 0);
+    let members: BTreeSet<u32> = match observed.membership.members() {
+        Some(all) => {
+            all.iter().filter_map(|it| identity.ordinal_of_member(&it.peer_urls)).collect()
+        }
+        None => files.filter_map(|it| member_config::ordinal_of_file(identity, it)).collect(),
+    };
     let without_pod = members.iter().rev().find(|ordinal| !observed.pods.contains_key(ordinal))?;
     let mut below = observed.pods.range(..without_pod);
     let (ordinal, _) = below.find(|(ordinal, pod)| {

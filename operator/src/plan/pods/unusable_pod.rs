@@ -36,12 +36,10 @@ pub(in crate::plan) fn restart_pod_that_cannot_start_etcd(
         let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
         let lacks_file = lacks_config_file(pod, now)
             && observed.status_response_by_member_id(member.id).is_none();
-        let unusable = holds_old_volume || lacks_file;
-        unusable.then(|| {
-            restart::action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
-        })?
+        restart::action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
+            .filter(|_| holds_old_volume || lacks_file)
     });
-    unusable.map_or(PlannerRuleOutcome::Settled, PlannerRuleOutcome::Act)
+    unusable.into()
 }
 
 /// Restarts a pod that will never get its volume, or that started before its configuration file existed. Safe even
