@@ -113,6 +113,7 @@ impl ReconcileContext {
             backups: watches.store.clone(),
             slots: Mutex::default(),
             priority: Default::default(),
+            lost_pods: Default::default(),
         }
     }
 }

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use kube::{Api, api::PostParams};
 use serde_json::Value;
 
+use super::backup::tolerations::keep_off_failed_nodes;
 use crate::{
     error::status_if_permanently_rejected,
     k8s::object::NamespacedResource,
@@ -47,9 +48,10 @@ pub(crate) async fn create_from_json_if_missing<K: NamespacedResource>(
 /// user has chosen for this namespace.
 pub(crate) async fn create_agent_pod_if_absent(
     pods: &Api<Pod>,
-    pod: Value,
+    mut pod: Value,
     given: &ResourceRequirements,
 ) -> kube::Result<bool> {
+    keep_off_failed_nodes(pods.clone().into_client(), &mut pod).await?;
     let other = pod_with_given_requests(&pod, given);
     let made = create_from_json_if_missing(pods, pod).await;
     let is_refused = |result: &kube::Result<bool>| {

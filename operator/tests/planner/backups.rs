@@ -173,8 +173,9 @@ fn continuous_backup_runs_one_archiver_pod() {
     assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("now"))), [""; 0]);
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("before"))), [end]);
-    let evicted = LogArchiverPodView { is_over: true, ..follower("now") };
-    assert_eq!(planned(HEALTHY_CLUSTER, Some(evicted)), [end]);
+    let evicted = |created| LogArchiverPodView { outdated_since: Some(created), ..follower("now") };
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(evicted(NOW))), [""; 0]);
+    assert_eq!(planned(HEALTHY_CLUSTER, Some(evicted(NOW - SignedDuration::from_mins(1)))), [end]);
     let goes = |by| LogArchiverPodView { gone_by: Some(by), ..follower("now") };
     assert_eq!(planned(HEALTHY_CLUSTER, Some(goes(NOW))), [""; 0]);
     let lost = goes(NOW - SignedDuration::from_mins(1));

@@ -2,6 +2,7 @@
 //!
 //! The tests share one binary to save link time. `stage` and `one_cluster` hold the fixtures.
 
+mod agent_pods;
 mod backups;
 mod blocked_backups;
 mod bootstrap;

@@ -50,6 +50,8 @@ pub(crate) struct ObservedBackup<'a> {
     pub cluster_id: Option<&'a String>,
     /// The backup pod of the most recent attempt, if that pod exists.
     pub pod: Option<&'a AgentPod>,
+    /// Since when that pod has been terminating or gone.
+    pub pod_lost_at: Option<Timestamp>,
     /// Whether the operator has an image configured for backup pods.
     pub has_image: bool,
 }
@@ -133,8 +135,12 @@ pub(crate) fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> Bac
         Some(AgentState::Failed { message, finished }) => {
             handle_pod_failure(seen, status, message, finished.unwrap_or(now), now)
         }
-        // No pod: this is the first attempt, or the pod was deleted, or its node was lost.
-        None => step_to_start_next_attempt(seen, status, now),
+        None => match seen.pod_lost_at {
+            Some(lost_at) => handle_pod_loss(seen, status, lost_at, now),
+            None if status.attempts == 0 => step_to_start_next_attempt(seen, status, now),
+            // The cache does not show the new pod yet.
+            None => BackupReconcilePlan::with_status(status, Some(POLL_INTERVAL)),
+        },
     }
 }
 
@@ -270,6 +276,33 @@ fn handle_pod_failure(
     if is_past_retry_timeout(seen, now) {
         return step_to_fail_backup(seen, status);
     }
+    step_to_retry_after_delay(seen, status, finished, now)
+}
+
+/// A pod that was deleted or evicted has failed like any other.
+fn handle_pod_loss(
+    seen: &ObservedBackup<'_>,
+    mut status: EtcdBackupStatus,
+    lost_at: Timestamp,
+    now: Timestamp,
+) -> BackupReconcilePlan {
+    // An earlier message says more, such as why the operator deleted the pod.
+    if status.message.is_none() {
+        let message = format!("attempt {} failed: its pod was deleted or evicted", status.attempts);
+        status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
+    }
+    if is_past_retry_timeout(seen, lost_at) {
+        return step_to_fail_backup(seen, status);
+    }
+    step_to_retry_after_delay(seen, status, lost_at, now)
+}
+
+fn step_to_retry_after_delay(
+    seen: &ObservedBackup<'_>,
+    status: EtcdBackupStatus,
+    finished: Timestamp,
+    now: Timestamp,
+) -> BackupReconcilePlan {
     let doubled =
         INITIAL_RETRY_DELAY * 2_i32.saturating_pow(status.attempts.saturating_sub(1).min(10));
     let pause = doubled.min(MAX_RETRY_DELAY) - now.duration_since(finished);

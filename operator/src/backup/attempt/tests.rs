@@ -59,7 +59,14 @@ fn with_observed_backup(
         state,
     });
     let (cluster, cluster_id) = (Some(&cluster), Some(&cluster_id));
-    decide(&ObservedBackup { backup, cluster, cluster_id, pod: pod.as_ref(), has_image: true })
+    decide(&ObservedBackup {
+        backup,
+        cluster,
+        cluster_id,
+        pod: pod.as_ref(),
+        pod_lost_at: None,
+        has_image: true,
+    })
 }
 
 fn failed_pod_state(minute: u32) -> Option<AgentState> {
@@ -84,7 +91,14 @@ fn an_invalid_store_blocks_the_backup() {
     cluster.spec = serde_json::from_value(json!({"backup": {"store": bucket}})).expect("a spec");
     let try_start = |backup: &EtcdBackup| {
         let cluster = Some(&cluster);
-        let seen = ObservedBackup { backup, cluster, cluster_id: None, pod: None, has_image: true };
+        let seen = ObservedBackup {
+            backup,
+            cluster,
+            cluster_id: None,
+            pod: None,
+            pod_lost_at: None,
+            has_image: true,
+        };
         let step = next_backup_step(&seen, at(0));
         (step.start.is_some(), step.status.message.unwrap_or_default())
     };
@@ -105,6 +119,20 @@ fn a_failed_pod_is_retried_with_backoff_until_the_timeout() {
     assert!(decide(running.clone(), failed_pod_state(10), 12).start.is_some());
     let late = decide(running, failed_pod_state(10), 60);
     assert_eq!((late.status.phase, late.again), (BackupPhase::Failed, None));
+}
+
+#[test]
+fn a_lost_pod_is_retried_with_backoff_until_the_timeout() {
+    let running = backup(json!({"phase": "Running", "attempts": 4}));
+    let step = |lost_at: Option<u32>, minute| {
+        with_observed_backup(&running, None, "c1", |seen| {
+            next_backup_step(&ObservedBackup { pod_lost_at: lost_at.map(at), ..*seen }, at(minute))
+        })
+    };
+    assert_eq!(step(None, 12).start, None, "the pod is only missing from the cache");
+    assert_eq!(step(Some(10), 11).start, None);
+    assert!(step(Some(10), 12).start.is_some());
+    assert_eq!(step(Some(60), 60).status.phase, BackupPhase::Failed);
 }
 
 #[test]
@@ -241,7 +269,14 @@ fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
         backup.annotations_mut().insert(annotation.to_owned(), "3.6.16".to_owned());
         let id = id.to_owned();
         let (backup, cluster_id) = (&backup, Some(&id));
-        let seen = ObservedBackup { backup, cluster: None, cluster_id, pod: None, has_image: true };
+        let seen = ObservedBackup {
+            backup,
+            cluster: None,
+            cluster_id,
+            pod: None,
+            pod_lost_at: None,
+            has_image: true,
+        };
         is_obsolete_upgrade_backup(&seen)
     };
     assert!(superseded("Failed", PRE_UPGRADE_BACKUP_ANNOTATION, "c2"));

@@ -6,6 +6,7 @@
 
 mod arguments;
 mod failed_node;
+mod lost_pod;
 mod outdated_pod;
 mod pods;
 mod priority;
@@ -71,6 +72,7 @@ pub(super) struct BackupContext {
     pub(super) backups: IndexedStore<EtcdBackup>,
     pub(super) slots: LastStartedBackupByCluster,
     pub(super) priority: priority::PendingOnDemandBackups,
+    pub(super) lost_pods: lost_pod::LostBackupPods,
 }
 
 /// The name and start time of each cluster's most recently started backup, keyed by `[namespace, cluster name]`. This
@@ -162,17 +164,18 @@ async fn reconcile(
         context.force_delete_stuck_pods(&backup).await;
     }
     let cluster_id = context.current_etcd_cluster_id(&backup, cluster).await?;
+    let now = context.backend.clock.now();
     let seen = ObservedBackup {
         backup: &backup,
         cluster,
         cluster_id: cluster_id.as_ref(),
         pod: pod.as_ref(),
+        pod_lost_at: context.find_when_pod_was_lost(&backup, pod.as_ref(), now).await?,
         has_image: context.image.is_some(),
     };
     if context.is_failed_upgrade_backup_obsolete(&seen).await? {
         return context.delete_backup(&backup).await.map(|()| Requeue::await_change());
     }
-    let now = context.backend.clock.now();
     let step = backup::next_backup_step(&seen, now);
     let Some(step) =
         context.start_planned_backup_attempt(step, &seen, effective.as_ref(), now).await?
@@ -195,8 +198,8 @@ async fn reconcile(
 
 impl BackupContext {
     /// Creates the backup pod if `step` plans a new backup attempt. Returns the step to record in the EtcdBackup's
-    /// status, which says why if the attempt is blocked. Returns `None`, and creates no pod, if the cached EtcdBackup,
-    /// EtcdCluster or previous backup pod is out of date.
+    /// status, which says why if the attempt is blocked. Returns `None`, and creates no pod, if the cached EtcdBackup
+    /// or EtcdCluster is out of date.
     async fn start_planned_backup_attempt(
         &self,
         mut step: BackupReconcilePlan,
@@ -215,10 +218,8 @@ impl BackupContext {
             let why = format!("waiting for EtcdBackup {other} to finish");
             return Ok(Some(backup::step_for_blocked_backup(seen, why, false, now)));
         }
-        let is_missing = seen.pod.is_none() && attempt.number > 1;
         if !self.is_cached_backup_current(backup).await?
             || !self.is_cluster_spec_current(&effective.cluster).await?
-            || (is_missing && self.pod_exists_in_api(backup, attempt.number - 1).await?)
         {
             return Ok(None);
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
 use serde_json::{Value, json};
@@ -38,10 +39,26 @@ use crate::{
 const STORE_ANNOTATION: &str = "etcd.etcd.io/backup-store";
 
 impl BackupContext {
-    /// Asks the API server whether the backup pod for attempt number `attempt` exists and is not terminating. This
-    /// bypasses the cache, which may not show a new pod yet. Otherwise the operator would consider that pod lost, and
-    /// start one attempt after another.
-    pub(super) async fn pod_exists_in_api(
+    /// Returns since when the pod of the last attempt of an unfinished `backup` has been terminating or gone. `cached` is
+    /// that pod in the cache.
+    pub(super) async fn find_when_pod_was_lost(
+        &self,
+        backup: &EtcdBackup,
+        cached: Option<&AgentPod>,
+        now: Timestamp,
+    ) -> Result<Option<Timestamp>, BackupError> {
+        let status = backup.status.as_ref().filter(|it| it.attempts > 0 && !it.phase.is_final());
+        let Some(attempt) = status.map(|it| it.attempts) else { return Ok(None) };
+        let is_lost = match cached {
+            Some(pod) => pod.terminating,
+            // The cache may not show a new pod yet.
+            None => !self.pod_exists_in_api(backup, attempt).await?,
+        };
+        Ok(is_lost.then(|| self.lost_pods.record_loss(backup, attempt, now)))
+    }
+
+    /// Asks the API server whether the backup pod for attempt number `attempt` exists and is not terminating.
+    async fn pod_exists_in_api(
         &self,
         backup: &EtcdBackup,
         attempt: u32,

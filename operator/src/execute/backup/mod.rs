@@ -4,4 +4,5 @@ mod archiver;
 mod drills;
 mod restore;
 pub(super) mod tasks;
+pub(super) mod tolerations;
 mod verify_drill;

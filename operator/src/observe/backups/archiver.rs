@@ -30,10 +30,9 @@ pub struct LogArchiverPodView {
     pub silent_since: Option<Timestamp>,
     /// Why the archiver is not storing writes: its termination message, or the scheduler's message.
     pub why: Option<String>,
-    /// Whether the pod is in a terminal phase, for example after an eviction.
-    pub is_over: bool,
-    /// Set if the log archiver has exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod. Holds the current pod's
-    /// creation time, so that the operator can wait for the pod to reach a minimum age before recreating it.
+    /// Set if the pod is in a terminal phase, as after an eviction, or if the log archiver has exited with
+    /// `EXIT_NEEDS_NEW_POD`. Holds the pod's creation time, so that the operator can wait for the pod to reach a minimum
+    /// age before recreating it.
     pub outdated_since: Option<Timestamp>,
     /// When the log archiver requested a new full backup, which it does by exiting with `EXIT_CODE_NEEDS_FULL_BACKUP`.
     pub wants_backup: Option<Timestamp>,
@@ -73,6 +72,8 @@ impl LogArchiverPodView {
         let wants_backup =
             ended.filter(|it| it.exit_code == i32::from(EXIT_CODE_NEEDS_FULL_BACKUP));
         let why = ended.and_then(|it| it.message.clone());
+        let needs_new_pod = ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref())
+            || ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD));
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
@@ -81,9 +82,7 @@ impl LogArchiverPodView {
             ready_since: changed.map(|it| it.0).filter(|_| is_storing),
             silent_since: deleted.or(changed.map(|it| it.0)).or(created).filter(|_| !is_storing),
             why: why.or_else(|| unschedulable_message(&status)).filter(|_| !is_storing),
-            outdated_since: created
-                .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
-            is_over: ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref()),
+            outdated_since: created.filter(|_| needs_new_pod),
             wants_backup: wants_backup
                 .and_then(|it| it.finished_at.as_ref().or(it.started_at.as_ref()))
                 .map(|it| it.0),
@@ -155,6 +154,15 @@ mod tests {
             },
         });
         LogArchiverPodView::from_pod(&serde_json::from_value(pod).expect("a pod"))
+    }
+
+    #[test]
+    fn an_evicted_pod_is_replaced_by_its_age() {
+        let created = Timestamp::UNIX_EPOCH;
+        let pod =
+            json!({"metadata": {"creationTimestamp": created}, "status": {"phase": "Failed"}});
+        let view = LogArchiverPodView::from_pod(&serde_json::from_value(pod).expect("a pod"));
+        assert_eq!(view.outdated_since, Some(created));
     }
 
     #[test]

@@ -22,8 +22,8 @@ const ARCHIVER_POD_FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_sec
 /// has failed. If a new NetworkPolicy is the cause, the next pod never answers, and so never counts as unreachable.
 const UNREACHABLE_ARCHIVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
 
-/// Minimum age of a log archiver pod before the operator recreates it because the pod started without its cloud
-/// workload identity credentials.
+/// Minimum age of a log archiver pod before the operator recreates it because it was evicted, or started without its
+/// cloud workload identity credentials. The next pod may well fail in the same way.
 const ARCHIVER_POD_RECREATE_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
 /// After a full backup, the log archiver pod has this long, plus one log upload interval, to become ready.
@@ -64,7 +64,7 @@ pub(in crate::plan) fn task_to_start_or_stop_archiver(
     let is_overdue = |since: Timestamp| now.duration_since(since) >= UNREACHABLE_ARCHIVER_TIMEOUT;
     match &backups.log.follower {
         None => (may_archive && made_from.is_some()).then_some(Task::Follow { pod }),
-        Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
+        Some(it) if !may_archive || it.gone_by.is_some() => end(it),
         Some(it) if made_from.is_some() && it.made_from.as_ref() != made_from => end(it),
         Some(it) if it.outdated_since.is_some_and(is_old_enough) => end(it),
         Some(it) if it.is_unreachable && it.silent_since.is_some_and(is_overdue) => end(it),

@@ -72,26 +72,28 @@ pub enum AgentState {
     Failed {
         /// The agent's termination message, or Kubernetes' reason for terminating the pod.
         message: String,
-        /// When the last of the operator's containers terminated.
+        /// When the last of the operator's containers terminated. If none ran, when the pod was created.
         finished: Option<Timestamp>,
     },
 }
 
 #[must_use]
 pub(crate) fn agent_pod_view(pod: &Pod) -> AgentPod {
+    let created = pod.creation_timestamp().map(|it| it.0);
+    let state = pod.status.as_ref().map(|it| agent_state(it, created));
     AgentPod {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
         revision: pod.resource_version().unwrap_or_default(),
-        created: pod.creation_timestamp().map(|it| it.0),
+        created,
         terminating: pod.metadata.deletion_timestamp.is_some(),
         gone_by: pod.metadata.deletion_timestamp.as_ref().map(|it| it.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        state: pod.status.as_ref().map_or(AgentState::Running { trouble: None }, agent_state),
+        state: state.unwrap_or(AgentState::Running { trouble: None }),
     }
 }
 
-fn agent_state(status: &PodStatus) -> AgentState {
+fn agent_state(status: &PodStatus, created: Option<Timestamp>) -> AgentState {
     let phase = status.phase.as_deref();
     let main = status.container_statuses.iter().flatten();
     let mut main = main.filter(|it| is_operator_defined_container(it)).filter_map(terminated_state);
@@ -102,7 +104,9 @@ fn agent_state(status: &PodStatus) -> AgentState {
     if phase == Some("Succeeded") || is_done && !from_outside {
         AgentState::Succeeded { message: agent_termination_message(status) }
     } else if phase == Some("Failed") || has_failed {
-        AgentState::Failed { message: pod_failure_message(status), finished: finish_time(status) }
+        // The delay before the next attempt counts from this time, also if the kubelet has rejected the pod.
+        let finished = finish_time(status).or(created);
+        AgentState::Failed { message: pod_failure_message(status), finished }
     } else {
         AgentState::Running { trouble: why_pod_is_stuck(status) }
     }
@@ -237,6 +241,15 @@ mod tests {
         assert!(is_stuck(waiting.clone(), FIRST_CONTAINER_START_TIMEOUT));
         assert!(!is_stuck(waiting, FIRST_CONTAINER_START_TIMEOUT / 2));
         assert!(!is_stuck(json!({"running": {}}), FIRST_CONTAINER_START_TIMEOUT));
+    }
+
+    #[test]
+    fn a_pod_that_the_kubelet_rejected_has_a_time_of_failure() {
+        let created = Timestamp::UNIX_EPOCH;
+        let status = json!({"phase": "Failed", "reason": "Evicted", "message": "DiskPressure"});
+        let pod = json!({"metadata": {"creationTimestamp": created}, "status": status});
+        let state = agent_pod_view(&serde_json::from_value(pod).expect("a pod")).state;
+        assert!(matches!(state, AgentState::Failed { finished, .. } if finished == Some(created)));
     }
 
     fn container(name: &str, state: Value) -> Value {

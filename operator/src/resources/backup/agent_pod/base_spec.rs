@@ -27,7 +27,7 @@ pub(crate) const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
 
 /// The taints of a failed node. By default, a pod stays on such a node for five minutes. Backup agent pods are evicted
 /// sooner, because a replacement pod can simply start the work over.
-const FAILED_NODE_TAINTS: [&str; 2] =
+pub(crate) const FAILED_NODE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
 
@@ -97,8 +97,12 @@ pub(crate) fn base_agent_pod_spec(member_template: &PodTemplate, store: &Store) 
         toleration_seconds: Some(FAILED_NODE_TOLERATION_SECONDS),
         ..Toleration::default()
     });
+    // With the members' toleration of a failed node, the scheduler could choose that node.
+    let is_for_failure =
+        |it: &Toleration| it.key.as_deref().is_some_and(|key| FAILED_NODE_TAINTS.contains(&key));
+    let inherited = member_template.tolerations.iter().filter(|it| !is_for_failure(it));
     // Kubernetes uses the first toleration that matches a taint, and the members' may have no time limit.
-    spec["tolerations"] = json!([&own[..], &member_template.tolerations].concat());
+    spec["tolerations"] = json!(own.iter().chain(inherited).collect::<Vec<_>>());
     spec
 }
 

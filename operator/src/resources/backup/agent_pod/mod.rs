@@ -15,7 +15,7 @@ pub(crate) use backup::{
     BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
 };
 pub(crate) use backup::{BACKUP_SOURCE_CLUSTER_LABEL, source_cluster_of_backup_pod};
-pub(crate) use base_spec::ACTIVE_DEADLINE_SECONDS;
+pub(crate) use base_spec::{ACTIVE_DEADLINE_SECONDS, FAILED_NODE_TAINTS};
 pub(crate) use base_spec::{DATA_DIR_COPY_CONTAINER, with_pull_policy};
 pub(super) use base_spec::{
     agent_container, agent_labels, base_agent_pod_spec, literal_env_vars,
