@@ -28,6 +28,7 @@ use super::{
     packing::{CompressingEncryptor, EncryptionRecipients},
     protocol::VoterComparison,
     prune::prune_backups,
+    restore_marker::{lift_markers, list_markers},
     restore_preflight, snapshot,
     snapshot::VerifiedSnapshot,
     store::open_store,
@@ -58,6 +59,7 @@ async fn take_and_upload_backup(
 ) -> Result<AgentOutcome, BackupError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     let tls = context.tls_client()?;
+    let markers = list_markers(store, &job.cluster.directory_in_store(job.store.prefix())).await;
     let dial = async || context.dial_etcd_member(&job.member, job.port, tls.as_ref()).await;
     // A NetworkPolicy admits a new pod only once the network plugin knows its address.
     let dialled = match dial().await {
@@ -94,6 +96,7 @@ async fn take_and_upload_backup(
     info!(size = manifest.size, path = manifest.path, "uploading the snapshot");
     upload_snapshot(&staging, &file, encoder, store, &manifest).await?;
     upload_manifest(store, &manifest).await?;
+    lift_markers(store, &markers, &manifest).await;
     let done = AgentOutcome { backup: manifest, pruned: Vec::new() };
     Ok(match job.keep.as_ref().filter(|_| comparison != VoterComparison::Disputed) {
         Some(rule) => prune_backups(store, job, rule, done).await,

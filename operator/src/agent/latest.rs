@@ -32,8 +32,9 @@ pub(super) async fn find_latest_state(
         return Ok(None);
     }
     let found = select_latest_state(backups, files, is_readable)?;
-    let mut markers = files.paths().filter_map(RestoreMarker::parse_path);
-    let is_discarded = markers.any(|it| it.has_discarded(&found));
+    let revision = found.restored_revision_and_time().revision;
+    let markers = RestoreMarker::find_all(files.paths());
+    let is_discarded = markers.iter().any(|it| it.has_discarded(revision));
     Ok(Some(BackupAndLogToRestore { is_discarded, ..found }))
 }
 

@@ -282,6 +282,16 @@ pub struct FetchJob {
     /// ID of the etcd cluster whose data an in-place restore replaces, in hexadecimal.
     #[arg(long, requires = "in_place_of")]
     pub replaces: Option<String>,
+    /// ID of an etcd cluster whose data an in-place restore has discarded, in hexadecimal; may be repeated. Fail if the
+    /// latest state is that cluster's.
+    #[arg(long, value_name = "ID")]
+    pub discarded: Vec<String>,
+}
+
+impl FetchJob {
+    fn is_for_latest_state(&self) -> bool {
+        self.from == LATEST_BACKUP && !self.by_name && self.to.is_none()
+    }
 }
 
 /// A function that opens a mounted directory as an object store.

@@ -141,6 +141,8 @@ pub struct RestoreSource {
     pub etcd_version: Option<EtcdVersion>,
     /// For an in-place restore, the ID of the etcd cluster that is replaced.
     pub replaces: Option<String>,
+    /// The IDs of the etcd clusters whose data in-place restores have discarded, which must not count as the latest state.
+    pub discarded: Vec<String>,
     /// `true` if no backup holds the current data, which this restore is about to replace.
     pub unsaved: bool,
     /// The data directory that an earlier restore replaced and left on the first member's volume. Set only if that data

@@ -76,6 +76,7 @@ pub(crate) use backups::{
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
+    discarded::last_restore_annotation,
     latest_backup::cluster_name_of_backup_pod,
     pre_restore_backup::{ParsedBeforeRestoreAnnotation, annotation_value_for_pre_restore_backup},
     restore_annotation::OUTAGE_START_TIME_PREFIX,

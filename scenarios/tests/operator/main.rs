@@ -11,6 +11,7 @@ mod client_checks;
 mod common_habits;
 mod contested_labels;
 mod deferred_actions;
+mod discarded_state;
 #[path = "../effort.rs"]
 mod effort;
 mod encrypted;

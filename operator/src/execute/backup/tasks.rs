@@ -16,6 +16,7 @@ use crate::{
     observe::{
         Observed, PRE_MEMBER_REMOVAL_BACKUP_ANNOTATION, PRE_RESTORE_BACKUP_ANNOTATION,
         PRE_UPGRADE_BACKUP_ANNOTATION, annotation_value_for_pre_restore_backup,
+        last_restore_annotation,
     },
     plan::{BackupReason, Task},
     resources::{
@@ -108,7 +109,7 @@ impl Executor<'_> {
     ) -> kube::Result<Option<BackupTaskResult>> {
         match task {
             Task::BackUp { name, why } => {
-                self.create_backup(name, why).await?;
+                self.create_backup(name, why, observed).await?;
                 if let BackupReason::Schedule(time) = why {
                     return Ok(Some(BackupTaskResult::Scheduled(*time)));
                 }
@@ -155,7 +156,12 @@ impl Executor<'_> {
 
     /// Creates an EtcdBackup, with an annotation that records why it was taken. The backup normally goes to the
     /// cluster's backup store. A backup taken just before a restore goes to the store that is being restored from.
-    async fn create_backup(&self, name: &str, reason: &BackupReason) -> kube::Result<()> {
+    async fn create_backup(
+        &self,
+        name: &str,
+        reason: &BackupReason,
+        observed: &Observed,
+    ) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match reason {
             BackupReason::Schedule(time) | BackupReason::Log(time) => {
@@ -179,12 +185,14 @@ impl Executor<'_> {
         let all = |pairs: &[(&str, &str)]| {
             Some(pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect())
         };
+        let mut annotations = vec![(annotation, value.as_str()), ARGOCD_NO_PRUNE_ANNOTATION];
+        annotations.extend(last_restore_annotation(&observed.status));
         backup.metadata = ObjectMeta {
             labels: all(&[
                 ("app.kubernetes.io/instance", cluster),
                 (BACKUP_TRIGGER_LABEL, reason.label()),
             ]),
-            annotations: all(&[(annotation, &value), ARGOCD_NO_PRUNE_ANNOTATION]),
+            annotations: all(&annotations),
             ..backup.metadata
         };
         self.desired.common_metadata.add_to(&mut backup.metadata);

@@ -8,6 +8,7 @@ pub(super) mod agents;
 pub(super) mod archiver;
 mod archiver_report;
 pub(super) mod backup_record;
+pub(super) mod discarded;
 pub(super) mod drills;
 mod freshness;
 pub(super) mod latest_backup;

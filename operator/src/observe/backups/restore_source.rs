@@ -6,6 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
+    discarded::discarded_cluster_ids,
     pre_restore_backup::{PreRestoreBackupProgress, pre_restore_backup_state},
     restore_annotation::{ParsedRestoreAnnotation, parse_restore_annotation},
     restores::{InPlaceRestoreRequest, RestoreView, has_member_0_been_restored, leftover_data_dir},
@@ -179,12 +180,15 @@ impl RestoreRequestResolver<'_> {
             return None;
         }
         let found = match (&restore.store, &restore.cluster, &restore.file) {
-            (Some(store), Some(cluster), _) => Ok(RestoreSource {
-                store: store.clone(),
-                cluster: cluster.clone(),
-                backup: restore.from.clone(),
-                ..RestoreSource::default()
-            }),
+            (Some(store), Some(cluster), _) => {
+                self.find_discarded_clusters(cluster).await.map(|discarded| RestoreSource {
+                    store: store.clone(),
+                    cluster: cluster.clone(),
+                    backup: restore.from.clone(),
+                    discarded,
+                    ..RestoreSource::default()
+                })
+            }
             (Some(store), None, Some(file)) => Ok(RestoreSource {
                 store: store.clone(),
                 backup: file.clone(),
@@ -208,6 +212,26 @@ impl RestoreRequestResolver<'_> {
         let found =
             found.and_then(|it| Ok(with_decryption_keys(it, keys, "spec.bootstrap.restore")?));
         Some(found.and_then(|source| Ok(RestoreSource { exact, to: to?, ..source })))
+    }
+
+    /// Returns the IDs of the etcd clusters that in-place restores of `cluster` have discarded. `cluster` begins with
+    /// `NAMESPACE/NAME`. Nothing is known about one in another namespace.
+    async fn find_discarded_clusters(
+        &self,
+        cluster: &str,
+    ) -> Result<Vec<String>, RestoreSourceError> {
+        let mut parts = cluster.split('/');
+        let is_local = parts.next() == Some(&self.desired.identity.namespace);
+        // An etcd outside Kubernetes may have a name that is no label value.
+        let is_label = |name: &&str| {
+            name.len() <= 63
+                && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+                && name.trim_matches('-') == *name
+        };
+        let Some(name) = parts.next().filter(|it| is_local && is_label(it)) else {
+            return Ok(Vec::new());
+        };
+        Ok(discarded_cluster_ids(&self.list_backups_created_by_operator(name).await?))
     }
 
     fn decryption_secret(&self) -> Option<SecretReference> {
@@ -243,8 +267,8 @@ impl RestoreRequestResolver<'_> {
             return Ok((source, PreRestoreBackupProgress::Done, None));
         }
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
-        let first = self.list_backups_created_by_operator().await.map(|backups| {
-            let name = &self.desired.identity.name;
+        let name = &self.desired.identity.name;
+        let first = self.list_backups_created_by_operator(name).await.map(|backups| {
             pre_restore_backup_state(
                 &backups,
                 name,
@@ -282,8 +306,8 @@ impl RestoreRequestResolver<'_> {
             let why = "point-in-time recovery needs a backup store. Set spec.backup.store";
             return Err(why.to_owned().into());
         };
-        let backups = self.list_backups_created_by_operator().await?;
         let (identity, tracker) = (&self.desired.identity, &self.stores.latest_backups);
+        let backups = self.list_backups_created_by_operator(&identity.name).await?;
         // Adopted volumes continue their cluster's history.
         let earlier = tracker.predecessor_with_latest_backup(self.cluster, identity);
         let cluster =
@@ -296,6 +320,7 @@ impl RestoreRequestResolver<'_> {
             cluster,
             backup: name.to_owned(),
             to,
+            discarded: discarded_cluster_ids(&backups),
             size: base.and_then(|it| it.size),
             etcd_version: base.and_then(|it| it.etcd_version.as_ref()?.parse().ok()),
             is_encrypted: encrypts || statuses.any(EtcdBackupStatus::is_encrypted),
@@ -303,11 +328,12 @@ impl RestoreRequestResolver<'_> {
         })
     }
 
-    /// Lists the EtcdBackups that the operator created for clusters with this name.
+    /// Lists the EtcdBackups that the operator created for clusters called `name` in this namespace.
     async fn list_backups_created_by_operator(
         &self,
+        name: &str,
     ) -> Result<Vec<EtcdBackup>, RestoreSourceError> {
-        let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
+        let label = format!("app.kubernetes.io/instance={name}");
         let known = self.etcd_backup_api().list(&ListParams::default().labels(&label)).await;
         let known = known.map_err(|it| RestoreSourceError::from_api_error("list EtcdBackups", &it));
         Ok(known?.items)

@@ -265,6 +265,7 @@ fn agent_fetch_arguments(
         let own = desired.identity.namespace_name_and_uid();
         arguments.extend(to_strings(["--in-place-of", &own, "--replaces", replaces]));
     }
+    arguments.extend(source.discarded.iter().flat_map(|id| to_strings(["--discarded", id])));
     // Drills keep the exact revision, because they compare it.
     if !source.exact {
         let begin_at = first_revision_after_restore(source.old_cluster_revision, now).to_string();

@@ -1,0 +1,71 @@
+//! Finds the etcd clusters whose data in-place restores have discarded.
+//!
+//! The marker in the store is missing if the store rejected it, or if the restore read another store. So every EtcdBackup
+//! that the operator creates afterwards records the restore too. It outlives the cluster, and need not complete.
+
+use std::collections::BTreeSet;
+
+use kube::ResourceExt;
+
+use crate::{
+    agent::protocol::LATEST_RESTORE_TARGET,
+    api::{EtcdBackup, EtcdClusterStatus, RestorePhase},
+};
+
+/// Annotation on an EtcdBackup: the request of the cluster's last in-place restore, which begins with `CLUSTER_ID/TARGET`.
+const LAST_RESTORE_ANNOTATION: &str = "etcd.etcd.io/last-restore";
+
+/// Returns the annotation for a new EtcdBackup, if `status` has a completed in-place restore.
+pub(crate) fn last_restore_annotation(status: &EtcdClusterStatus) -> Option<(&str, &str)> {
+    let restore = status.restore.as_ref().filter(|it| it.phase == RestorePhase::Completed)?;
+    Some((LAST_RESTORE_ANNOTATION, restore.request.as_deref()?))
+}
+
+/// Returns the IDs of the etcd clusters that `backups` record as discarded.
+pub(super) fn discarded_cluster_ids(backups: &[EtcdBackup]) -> Vec<String> {
+    let (mut discarded, mut continued) = (BTreeSet::new(), BTreeSet::new());
+    for backup in backups {
+        let request = backup.annotations().get(LAST_RESTORE_ANNOTATION);
+        let mut parts = request.into_iter().flat_map(|it| it.split('/')).map(str::trim);
+        let (Some(old), Some(target)) = (parts.next(), parts.next()) else { continue };
+        let new = backup.status.as_ref().and_then(|it| it.cluster_id.as_deref());
+        if target.eq_ignore_ascii_case(LATEST_RESTORE_TARGET) {
+            continued.extend(new.map(|new| (old, new)));
+        } else {
+            discarded.insert(old);
+        }
+    }
+    // A restore of the latest state discards nothing, until its result is discarded in turn.
+    while let Some((old, _)) =
+        continued.iter().find(|(old, new)| discarded.contains(new) && !discarded.contains(old))
+    {
+        discarded.insert(*old);
+    }
+    // Anyone who may create an EtcdBackup can write the annotation.
+    let ids = discarded.into_iter().filter(|it| u64::from_str_radix(it, 16).is_ok());
+    ids.map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::observe::backups::backup_record::tests::backup;
+
+    fn discarded_by(restores: &[(&str, &str)]) -> Vec<String> {
+        let after = |(request, new): &(&str, &str)| {
+            let mut made = backup("b", "2026-12-20T06:00:00Z", json!({"clusterID": new}));
+            made.annotations_mut().insert(LAST_RESTORE_ANNOTATION.into(), (*request).into());
+            made
+        };
+        discarded_cluster_ids(&restores.iter().map(after).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_restore_of_the_latest_state_discards_nothing_by_itself() {
+        assert_eq!(discarded_by(&[("a/nightly", "b"), ("b/@latest/anyway", "c")]), ["a"]);
+        assert_eq!(discarded_by(&[("a/@latest", "b"), ("b/@7", "c")]), ["a", "b"]);
+        assert_eq!(discarded_by(&[("--flag/nightly", "b")]), [""; 0]);
+    }
+}
