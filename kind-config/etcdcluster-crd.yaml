@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "49"
+    etcd.etcd.io/crd-revision: "50"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -50,7 +50,9 @@ spec:
             description: Desired state of the etcd cluster. An object.
             properties:
               backup:
-                description: Backup configuration of the cluster. An object.
+                description: >-
+                  Backup configuration of the cluster. To stop backups, set this field to false.
+                  An object.
                 nullable: true
                 properties:
                   compression:
@@ -609,9 +611,9 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               image:
-                description: >-
-                  Container image of etcd. Without a tag or digest, the tag is `v` followed by
-                  the version. A string.
+                description: |-
+                  Container image of etcd. Without a tag or digest, the tag is `v` followed by the version. If unset, a running
+                  cluster keeps the last image that its members ran. A string.
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
                 description: |-
@@ -1612,8 +1614,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               size:
-                default: 3
-                description: Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. A number.
+                description: >-
+                  Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. If unset,
+                  a running cluster keeps its size. A number.
                 type: integer
               storage:
                 description: Persistent storage of the members. An object.

@@ -135,6 +135,5 @@ fn no_default_stands_where_a_field_may_be_typed_in_another_way() {
     let spec = &cluster["properties"]["spec"];
     let mut found = Vec::new();
     defaults(spec, false, "spec", &mut found);
-    // `kubectl scale` wants this one.
-    assert_eq!(found, ["spec.size"]);
+    assert_eq!(found, [""; 0]);
 }

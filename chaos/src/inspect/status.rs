@@ -70,7 +70,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         created: metadata.creation_timestamp.as_ref().map(|at| at.0),
         annotations: metadata.annotations.clone().unwrap_or_default(),
         generation: metadata.generation.unwrap_or_default(),
-        wanted: number(&spec["size"]),
+        wanted: number(spec.get("size").unwrap_or(&status["replicas"])),
         // The version may have a leading `v`, like an image tag.
         version: string_or_empty(spec.get("version").unwrap_or(&status["version"]))
             .trim_start_matches('v')

@@ -6,11 +6,14 @@ use serde_json::Value;
 /// The StatefulSet annotation in which the operator records the last valid spec.
 const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
-/// Returns `spec.size`, or the size of the last valid spec while the current spec is invalid.
+/// Returns `spec.size`, or the size of the last valid spec while the current spec omits it or is invalid.
 pub(super) fn desired_size(cluster: &Value, stateful_set: Option<&Value>) -> Option<i64> {
     let current = cluster["spec"]["size"].as_i64();
     let last_valid = stateful_set.and_then(cluster_size_in_last_valid_spec);
-    last_valid.filter(|size| Some(*size) != current && !has_valid_spec(cluster)).or(current)
+    last_valid
+        .filter(|size| Some(*size) != current && !has_valid_spec(cluster))
+        .or(current)
+        .or(last_valid)
 }
 
 fn cluster_size_in_last_valid_spec(stateful_set: &Value) -> Option<i64> {

@@ -105,7 +105,7 @@ fn is_healthy_and_table_row(
         cluster.namespace().unwrap_or_default(),
         cluster.name_any(),
         format!("{}{paused}", status.phase),
-        format!("{}/{}", status.ready_replicas, cluster.spec.size),
+        format!("{}/{}", status.ready_replicas, cluster.desired_or_current_size()),
         status.version.clone().unwrap_or_default(),
         reason,
         message,

@@ -29,6 +29,8 @@ use crate::k8s::spec_filter::OversizedSpec;
 /// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
 pub(crate) const MAX_CLUSTER_SIZE: u32 = 9;
 
+pub(crate) const DEFAULT_IMAGE: &str = "gcr.io/etcd-development/etcd";
+
 /// The EtcdCluster annotation that stops the operator from changing the cluster's members.
 pub const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
@@ -83,7 +85,7 @@ pub const FENCED_ANNOTATION: &str = "etcd.etcd.io/fenced";
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdClusterSpec {
-    /// Number of members, 0 to 9. 0 stops the cluster and keeps its volumes.
+    /// Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. If unset, a running cluster keeps its size.
     #[serde(default = "default_size")]
     #[schemars(range(min = 0, max = 9))]
     pub size: u32,
@@ -94,7 +96,8 @@ pub struct EtcdClusterSpec {
     #[schemars(length(max = 32))]
     pub version: String,
 
-    /// Container image of etcd. Without a tag or digest, the tag is `v` followed by the version.
+    /// Container image of etcd. Without a tag or digest, the tag is `v` followed by the version. If unset, a running
+    /// cluster keeps the last image that its members ran.
     #[serde(default = "default_image")]
     #[schemars(length(min = 1))]
     pub image: String,
@@ -153,7 +156,7 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkPolicyOptions>,
 
-    /// Backup configuration of the cluster.
+    /// Backup configuration of the cluster. To stop backups, set this field to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupOptions>,
 
@@ -224,6 +227,13 @@ impl EtcdCluster {
     /// Whether the cluster has been bootstrapped, that is, its status has an etcd cluster ID.
     pub(crate) fn is_bootstrapped(&self) -> bool {
         self.status.as_ref().is_some_and(|status| status.cluster_id.is_some())
+    }
+
+    /// Returns `spec.size`, or the current number of members if a running cluster omits that field.
+    #[must_use]
+    pub fn desired_or_current_size(&self) -> u32 {
+        let is_kept = self.is_bootstrapped() && !self.spec.omitted.is_written("size");
+        self.status.as_ref().filter(|_| is_kept).map_or(self.spec.size, |it| it.replicas)
     }
 
     /// Whether the `paused` annotation is set to anything other than `false`, `no`, `off` or `0`.
@@ -297,7 +307,7 @@ fn default_version() -> String {
 }
 
 fn default_image() -> String {
-    "gcr.io/etcd-development/etcd".to_owned()
+    DEFAULT_IMAGE.to_owned()
 }
 
 /// Returns the default CPU and memory requests of a member. For comparison, a small idle member uses 50 millicores and

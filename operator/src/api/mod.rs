@@ -60,7 +60,7 @@ pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
 pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
-pub(crate) use cluster::{DesiredStateFingerprint, MAX_CLUSTER_SIZE};
+pub(crate) use cluster::{DEFAULT_IMAGE, DesiredStateFingerprint, MAX_CLUSTER_SIZE};
 pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, PAUSED_ANNOTATION};
 pub(crate) use conditions::CERTIFICATES_VALID;
 pub use conditions::{AVAILABLE, BACKED_UP, DEGRADED, MEMBERS_SPREAD, PROGRESSING, READY};
@@ -110,7 +110,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 49;
+pub(crate) const CRD_REVISION: u32 = 50;
 
 /// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
 pub(crate) fn crd_schema_revision(crd: &impl ResourceExt) -> u32 {

@@ -1,7 +1,7 @@
 //! The spec fields whose default could harm a running cluster, so that omitting one keeps the value in effect.
 
 /// The comments say what the defaults would do. A parent precedes its fields.
-const KEPT_IF_OMITTED: [&str; 24] = [
+const KEPT_IF_OMITTED: [&str; 27] = [
     // Expose the data, or lock out the clients.
     "tls",
     "tls.mode",
@@ -14,11 +14,18 @@ const KEPT_IF_OMITTED: [&str; 24] = [
     "networkPolicy.clientsFrom",
     "networkPolicy.metricsFrom",
     "clientService.spec.loadBalancerSourceRanges",
+    // Stop the backups, and the alerts about them.
+    "backup",
+    // Store backups in plaintext.
     "backup.encryption",
     "backup.store.s3.serverSideEncryption",
     "backup.store.s3.kmsKeyId",
     // Downgrade etcd.
     "version",
+    // Replace a vetted image with one that the nodes may be unable to pull.
+    "image",
+    // Remove members and their volumes, or start a stopped cluster.
+    "size",
     // Replace the volumes, or put new members on other storage.
     "storage.size",
     "storage.storageClassName",

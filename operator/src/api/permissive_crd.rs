@@ -35,9 +35,6 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 const FIELDS_OF_OBJECTS_WITH_SHORTHAND: [&str; 6] =
     ["clientsFrom", "mode", "name", "recipients", "schedule", "size"];
 
-/// The `spec` fields whose defaults stay in the installed CRD, because `kubectl scale` needs a value.
-const FIELDS_WITH_CRD_DEFAULTS: [&str; 1] = ["size"];
-
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
@@ -88,8 +85,6 @@ pub(super) fn relax_crd_validation(
         if !retained.contains(&"type") {
             spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
-            let fields =
-                fields.filter(|(name, _)| !FIELDS_WITH_CRD_DEFAULTS.contains(&name.as_str()));
             fields.for_each(|(_, field)| strip_defaults(field));
         }
         if scales {

@@ -63,8 +63,13 @@ pub(super) fn with_effective_spec(cluster: &Value, stateful_set: &Value) -> Valu
         }
         false => record["spec"]["tls"].clone(),
     };
-    let defaults =
-        [("tls", &tls), ("version", &record["spec"]["version"]), ("version", &status["version"])];
+    let defaults = [
+        ("tls", &tls),
+        ("version", &record["spec"]["version"]),
+        ("version", &status["version"]),
+        ("size", &record["spec"]["size"]),
+        ("size", &json!(3)),
+    ];
     let kept = record.items("/kept").iter().filter_map(Value::as_str);
     let kept = kept.filter_map(|it| Some((it, json_path::get(&record["spec"], it)?)));
     let mut cluster = cluster.clone();

@@ -25,6 +25,7 @@ mod leader_transfers;
 mod leadership;
 mod metrics;
 mod network_policy;
+mod omitted_fields;
 #[allow(unreachable_pub)]
 mod one_cluster;
 mod permissions;

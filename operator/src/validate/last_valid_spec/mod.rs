@@ -23,11 +23,12 @@ use super::{
         was_pruned_by_old_crd,
     },
     validate_without_template_hash,
+    working_image::WorkingImage,
 };
 use crate::{
     api::{
-        EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError,
-        TenantPolicy, repeated_flag_errors,
+        BackupOptions, DEFAULT_IMAGE, EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate,
+        RetentionPolicy, SpecError, TenantPolicy, repeated_flag_errors,
     },
     cluster::identity::{ClusterIdentity, DEFAULT_DOMAIN, DRILL_ANNOTATION},
     k8s::spec_filter::is_within_spec_limits,
@@ -45,9 +46,9 @@ struct StoredLastValidSpec {
     lost: Vec<String>,
     /// The fields that the user's spec omits, and that `spec` has. `None` if an earlier release wrote the record.
     kept: Option<Vec<String>>,
-    /// The backup settings from before `spec.backup` was omitted.
-    #[serde(default, skip_serializing_if = "KeptValues::is_empty")]
-    dormant: KeptValues,
+    /// The last image that the members have run, unless that is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ran: Option<WorkingImage>,
     spec: Map<String, Value>,
 }
 
@@ -56,13 +57,18 @@ impl StoredLastValidSpec {
         serde_json::from_str(desired.followed.as_ref()?).ok()
     }
 
-    fn parse(text: &str, cluster: &EtcdCluster) -> Option<Self> {
+    fn parse(text: &str, cluster: &EtcdCluster, set: &StatefulSet) -> Option<Self> {
         let mut stored: Self = serde_json::from_str(text).ok()?;
         if stored.kept.is_none() {
             // After a rollback, the earlier release has recorded the kept fields as lost.
             let is_omitted = |path: &&String| cluster.spec.omitted.0.contains(&path.as_str());
             stored.kept = Some(stored.lost.iter().filter(is_omitted).cloned().collect());
         }
+        // A kept image has run, even if the StatefulSet that recorded that was deleted.
+        let was_kept = stored.ran.is_none() && stored.kept_fields().iter().any(|it| it == "image");
+        let image =
+            WorkingImage::from_spec(&stored.spec).filter(|it| was_kept || it.is_run_by(set));
+        stored.ran = image.or(stored.ran).filter(|it| it.image != DEFAULT_IMAGE);
         Some(stored)
     }
 
@@ -121,7 +127,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let set = set.filter(|set| is_owned_by(*set, uid));
     let text = set.and_then(|set| set.annotations().get(LAST_VALID_SPEC_ANNOTATION));
-    let last = text.and_then(|text| StoredLastValidSpec::parse(text, cluster));
+    let last = text.zip(set).and_then(|(text, set)| StoredLastValidSpec::parse(text, cluster, set));
     let last_spec = last.as_ref().map(|it| &it.spec);
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_spec_against_newer_rules(cluster, last_spec));
@@ -131,15 +137,14 @@ pub(crate) fn resolve_valid_spec<'a>(
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok().filter(|_| running.is_none());
     let claims = identity.as_ref().map(read_claims).unwrap_or_default();
     let in_effect = running.map_or(SettingsInEffect::OnVolumes(&claims), |it| {
-        SettingsInEffect::Recorded(&it.spec, it.kept_fields(), &it.dormant)
+        SettingsInEffect::Recorded(&it.spec, it.kept_fields(), it.ran.as_ref())
     });
     let invalid =
         match checked.and_then(|()| complete_spec(cluster, last.as_ref(), &in_effect, policy)) {
             Ok(completed) => return Ok(completed),
             Err(invalid) => invalid,
         };
-    let kept = last.iter().flat_map(|it| it.kept_values().into_iter().chain(it.dormant.clone()));
-    let kept: KeptValues = kept.collect();
+    let kept = last.as_ref().map(StoredLastValidSpec::kept_values).unwrap_or_default();
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -306,11 +311,20 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune }
 }
 
+/// Returns the `spec.backup` that is in effect, even if the spec omits it. `set` is the cluster's StatefulSet.
+#[must_use]
+pub fn backup_options_in_effect(
+    cluster: &EtcdCluster,
+    set: Option<&StatefulSet>,
+) -> Option<BackupOptions> {
+    let in_effect = spec_for_backups(cluster, set, |_| Vec::new(), &TenantPolicy::default());
+    in_effect.cluster.spec.backup.clone()
+}
+
 /// Whether the settings in effect encrypt backups and name no key to decrypt them. `set` is the cluster's StatefulSet.
 #[must_use]
 pub fn is_decryption_key_missing(cluster: &EtcdCluster, set: Option<&StatefulSet>) -> bool {
-    let in_effect = spec_for_backups(cluster, set, |_| Vec::new(), &TenantPolicy::default());
-    let options = in_effect.cluster.spec.backup.as_ref();
+    let options = backup_options_in_effect(cluster, set);
     options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none())
 }
 
@@ -346,7 +360,7 @@ fn complete_spec<'a>(
     };
     let lost = last.map(|it| restore_lost_fields(cluster, it, &mut spec)).unwrap_or_default();
     let is_restored = |path: &str| lost.iter().any(|it| path.starts_with(it.as_str()));
-    let (mut kept, dormant) = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
+    let kept = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
     let may_prune = lost.is_empty() || !has_backup_error(&cluster.spec);
     let is_changed = !lost.is_empty() || !kept.is_empty();
     let completed = is_changed.then(|| cluster_with_json_spec(cluster, spec.clone())).flatten();
@@ -359,10 +373,9 @@ fn complete_spec<'a>(
         generation: cluster.metadata.generation,
         lost: lost.into_iter().chain(kept.keys().cloned()).collect(),
         kept: Some(kept.keys().cloned().collect()),
-        dormant,
+        ran: last.and_then(|it| it.ran.clone()),
         spec,
     };
-    kept.extend(note.dormant.clone());
     let text = serde_json::to_string(&note).ok();
     Ok(LastValidSpec { why, note: text, cluster, may_prune, kept })
 }

@@ -1,0 +1,88 @@
+//! Tests that a running cluster keeps its size, image and backups if the spec omits them.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+use simulator::determinism::simulate;
+use tokio::time::sleep;
+
+use crate::{
+    backups::{create_cluster_with_backup_volume, request_backup, volume_store, wait_for_backup},
+    one_cluster::{IMAGE_VERSION, Stage},
+};
+
+const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
+
+/// Long enough for the operator to start any change.
+const REACTION_PERIOD: Duration = Duration::from_mins(2);
+
+async fn image_of_first_member(stage: &Stage) -> Option<String> {
+    let pod = stage.objects::<Pod>().get_opt("demo-0").await.expect("an answer")?;
+    pod.spec?.containers.remove(0).image
+}
+
+#[test]
+fn an_omitted_size_stays_until_the_cluster_is_scaled() {
+    simulate(1, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create(5).await;
+        stage.until_settled(5).await;
+        stage.edit(json!({"size": null})).await;
+        sleep(REACTION_PERIOD).await;
+        assert_eq!(stage.members().await, Some(5));
+        let scale = Patch::Merge(json!({"spec": {"replicas": 3}}));
+        stage.clusters().patch_scale("demo", &PatchParams::default(), &scale).await.unwrap();
+        stage.until_settled(3).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn an_omitted_image_is_the_last_one_that_the_members_ran() {
+    simulate(2, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let mirror = "quay.io/coreos/etcd";
+        stage.create_with(json!({"size": 1, "version": IMAGE_VERSION, "image": mirror})).await;
+        stage.until_settled(1).await;
+        let running = image_of_first_member(&stage).await;
+        stage.edit(json!({"image": null})).await;
+        sleep(REACTION_PERIOD).await;
+        assert_eq!(image_of_first_member(&stage).await, running);
+
+        stage.edit(json!({"image": "nobody/has-this"})).await;
+        let has_wrong_image =
+            async || image_of_first_member(&stage).await.is_some_and(|it| it.contains("nobody"));
+        stage.until("replaced", has_wrong_image).await;
+        stage.edit(json!({"image": null})).await;
+        stage.until("undone", async || image_of_first_member(&stage).await == running).await;
+        stage.until_settled(1).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn backups_and_their_encryption_stay_until_backup_is_false() {
+    simulate(3, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let encryption = json!({"recipients": [RECIPIENT]});
+        let backup =
+            json!({"store": volume_store(), "schedule": "*/5 * * * *", "encryption": encryption});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": backup})).await;
+        stage.edit(json!({"backup": null})).await;
+        stage.until("seen", async || stage.status().await["observedGeneration"] == 2).await;
+        request_backup(&stage, "own-store").await;
+        assert!(wait_for_backup(&stage, "own-store").await.is_encrypted());
+        let last = async || stage.status().await["backup"]["last"].clone();
+        sleep(Duration::from_mins(11)).await;
+        assert_ne!(last().await, "own-store", "the schedule has stopped");
+
+        stage.edit(json!({"backup": false})).await;
+        sleep(REACTION_PERIOD).await;
+        let before = last().await;
+        sleep(Duration::from_mins(11)).await;
+        assert_eq!(last().await, before);
+    })
+    .unwrap();
+}
