@@ -26,7 +26,6 @@ use super::{
         PLAIN_SNAPSHOT_SUFFIX, backup_file_stem, snapshot_suffix, truncate_public_key,
     },
     packing::{CompressingEncryptor, EncryptionRecipients},
-    protocol::VoterComparison,
     prune::prune_backups,
     restore_marker::{lift_markers, list_markers},
     restore_preflight, snapshot,
@@ -98,7 +97,7 @@ async fn take_and_upload_backup(
     upload_manifest(store, &manifest).await?;
     lift_markers(store, &markers, &manifest).await;
     let done = AgentOutcome { backup: manifest, pruned: Vec::new() };
-    Ok(match job.keep.as_ref().filter(|_| comparison != VoterComparison::Disputed) {
+    Ok(match &job.keep {
         Some(rule) => prune_backups(store, job, rule, done).await,
         None => done,
     })

@@ -118,6 +118,10 @@ async fn find_prunable_files(
     let complete: Vec<_> =
         backups.iter().filter(|it| listed.contains(&it.snapshot_path())).cloned().collect();
     let mut kept = &kept_of(&backups) | &kept_of(&complete);
+    // Nor must a disputed backup, which may be corrupt.
+    let mut undisputed = complete.clone();
+    undisputed.retain(|it| it.manifest.comparison != Some(VoterComparison::Disputed));
+    kept.extend(kept_of(&undisputed));
     kept.extend(time_of_last_compared_backup(&complete, job));
     backups.retain(|it| !kept.contains(&it.manifest.time));
     backups.retain(|it| job.spare.as_ref() != Some(&it.manifest.name));
@@ -280,6 +284,25 @@ mod tests {
             assert!(hours_of_log >= (revision - 1).min(4), "the window is not covered: {kept:?}");
             assert!(hours_of_log <= 8 && kept.len() <= 3, "too much is kept: {kept:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn disputed_backups_displace_only_each_other() {
+        let (store, rule) = (memory_store(), Keep { last: 2, daily: 0, weekly: 0 });
+        for hour in 1..=6 {
+            let name = format!("b{hour}");
+            let mut manifest = manifest_json(&name, time_at_hour(hour), 10, TEST_HISTORY_ID);
+            manifest["scheduled"] = true.into();
+            manifest["comparison"] = if hour <= 2 { "Same" } else { "Disputed" }.into();
+            put_text_file(&store, &cluster_dir().join(format!("{name}.json")), manifest).await;
+            put_text_file(&store, &cluster_dir().join(format!("{name}.db")), "x").await;
+        }
+        let job: BackupJob = parse_job("--name b6 --time 2026-12-20T06:00:00Z --compare-with v");
+        let (expired, _) = find_prunable_files(&store, &job, &rule).await.expect("a listing");
+        assert_eq!(
+            expired.into_iter().map(|it| it.manifest.name).collect::<Vec<_>>(),
+            ["b3", "b4"]
+        );
     }
 
     #[tokio::test]

@@ -26,7 +26,7 @@ use crate::{
 };
 
 const DISPUTED_MESSAGE: &str = "this backup may be corrupt: another voter has other data, and no third \
-    voter could say which is right. No older backup was pruned. Compare the members with `etcdctl \
+    voter could say which is right. It displaces no undisputed backup. Compare the members with `etcdctl \
     endpoint hashkv --cluster`";
 
 /// Failed attempts are retried until the EtcdBackup is this old.
