@@ -86,6 +86,7 @@ impl KubernetesObserver<'_> {
         observed.external_members = ExternalMembers::from_cluster(self.cluster, observed);
         observed.backup_under_test = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backup_running = self.stores.is_backup_running(identity);
+        observed.unschedulable_backup_pod = stores.latest_backups.find_unschedulable_pod(identity);
         let Self { cluster, desired, has_image, .. } = *self;
         observed.lacks_agent_image = !has_image;
         let resolver = RestoreRequestResolver { kube, stores, cluster, desired, has_image };

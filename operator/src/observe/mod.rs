@@ -198,6 +198,8 @@ pub struct Observed {
     pub lacks_agent_image: bool,
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
     pub is_backup_running: bool,
+    /// The name and creation time of a backup pod that fits on no node.
+    pub unschedulable_backup_pod: Option<(String, Timestamp)>,
     /// The state of the cluster's backups, if `spec.backup` is set.
     pub backups: Option<ObservedBackupState>,
     /// The latest backup of a cluster without `spec.backup`. An EtcdBackup can name a store of its own.

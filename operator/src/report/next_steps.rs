@@ -9,8 +9,9 @@ use serde_json::json;
 use super::conditions::{MEMBER_START_TIMEOUT, placement::step_to_spread_members};
 use crate::{
     api::{
-        AVAILABLE, CERTIFICATES_VALID, DEGRADED, EtcdClusterStatus, MEMBERS_SPREAD, Need, NextStep,
-        PAUSED_ANNOTATION, PROGRESSING, READY, REASON_RESTORE_REJECTED, StepAction, StepLoss,
+        AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, EtcdClusterStatus, MEMBERS_SPREAD,
+        Need, NextStep, PAUSED_ANNOTATION, PROGRESSING, READY, REASON_RESTORE_REJECTED, StepAction,
+        StepLoss,
     },
     cluster::defaults::{
         MAX_DEFAULT_QUOTA_BYTES, default_backend_quota_bytes, required_volume_bytes,
@@ -19,8 +20,8 @@ use crate::{
     execute::{ActionDeferralReason, ActionOutcome},
     k8s::quantity,
     observe::{Observed, PodView},
-    plan::{self, Plan, next_steps},
-    resources::seed_pod::seed_pod_name,
+    plan::{self, Plan, Waiting, next_steps},
+    resources::{backup::archiver_pod::archiver_pod_name, seed_pod::seed_pod_name},
     validate::Desired,
 };
 
@@ -41,7 +42,9 @@ pub(super) fn find_steps(
     if desired.deleting {
         return Vec::new();
     }
-    let mut steps = next_steps::steps_for_plan(desired, observed, plan);
+    let mut steps =
+        Vec::from_iter(step_for_unschedulable_agent(desired, observed, plan, conditions, now));
+    steps.extend(next_steps::steps_for_plan(desired, observed, plan));
     steps.extend(step_for_deferred_action(observed, outcome));
     for condition in conditions {
         let found = steps_for_condition(desired, observed, condition).into_iter();
@@ -161,6 +164,38 @@ fn steps_for_failing_upgrade_backup(observed: &Observed) -> Vec<NextStep> {
     let repair = NextStep::harmless("complete the backup", Need::BackupStore.action());
     let running = observed.status.version.as_ref().and_then(|it| it.parse().ok());
     [repair].into_iter().chain(running.map(NextStep::to_run)).collect()
+}
+
+/// Returns the step for a backup or log archiver pod that fits on no node. A cluster that is not Ready gets it only if it
+/// waits for the backup, because a step would replace the deadline for its own problem.
+fn step_for_unschedulable_agent(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    conditions: &[Condition],
+    now: Timestamp,
+) -> Option<NextStep> {
+    let find = |kind| conditions.iter().find(|it| it.type_ == kind);
+    let (ready, backups) = (find(READY)?, observed.backups.as_ref());
+    let mut pod = observed.unschedulable_backup_pod.clone();
+    let reason = match &plan.waiting {
+        Some(
+            waiting @ (Waiting::RestorePending { fault: false, .. }
+            | Waiting::BackupBeforeRemoval { .. }),
+        ) => waiting.reason(),
+        _ if backups.is_some_and(|it| it.before_upgrade.is_some()) => {
+            find(PROGRESSING).filter(|it| it.status == "True")?.reason.as_str()
+        }
+        _ if ready.status == "True" => {
+            let since = backups.and_then(|it| it.log.follower.as_ref()?.unschedulable_since);
+            pod = pod.or(since.map(|it| (archiver_pod_name(&desired.identity), it)));
+            find(BACKED_UP).unwrap_or(ready).reason.as_str()
+        }
+        _ => return None,
+    };
+    let (pod, _) = pod.filter(|(_, since)| now.duration_since(*since) >= MEMBER_START_TIMEOUT)?;
+    let step = NextStep::harmless(format!("schedule pod {pod}"), Need::Node.action_for(pod));
+    Some(step.for_reason(reason))
 }
 
 fn step_for_unschedulable_pod(

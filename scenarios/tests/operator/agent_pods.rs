@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, ResourceExt, api::DeleteParams};
-use serde_json::json;
+use serde_json::{Value, json};
 use simulator::{determinism::simulate, kubernetes::kubelet::NodePowerState};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     backups::{
@@ -73,6 +73,23 @@ fn each_lost_backup_pod_doubles_the_delay_of_the_next() {
             let is_recorded = async || backup_status(&stage, "b").await.attempts > attempt;
             stage.until("recorded", is_recorded).await;
         }
+    })
+    .unwrap();
+}
+
+#[test]
+fn an_unschedulable_backup_pod_has_a_next_step() {
+    simulate(3, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let backup = json!({"store": volume_store(), "resources": {"requests": {"memory": "9Ti"}}});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": backup})).await;
+        request_backup(&stage, "b").await;
+        sleep(Duration::from_mins(5)).await;
+        let action = async || stage.status().await["nextSteps"][0]["actions"][0].clone();
+        assert_eq!(action().await, json!({"provide": {"need": "Node", "subject": "b-1-backup"}}));
+        stage.edit(json!({"backup": {"resources": null}})).await;
+        wait_for_backup(&stage, "b").await;
+        stage.until("withdrawn", async || action().await == Value::Null).await;
     })
     .unwrap();
 }

@@ -7,6 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use kube::ResourceExt;
 
+use super::agents::unschedulable_since;
 use crate::{
     agent::protocol::{EXIT_CODE_NEEDS_FULL_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
@@ -36,6 +37,8 @@ pub struct LogArchiverPodView {
     pub outdated_since: Option<Timestamp>,
     /// When the log archiver requested a new full backup, which it does by exiting with `EXIT_CODE_NEEDS_FULL_BACKUP`.
     pub wants_backup: Option<Timestamp>,
+    /// The pod's creation time, if it fits on no node.
+    pub unschedulable_since: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
     /// When the container last became ready, while it is.
@@ -77,6 +80,7 @@ impl LogArchiverPodView {
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
+            unschedulable_since: unschedulable_since(pod),
             ip: status.pod_ip.clone().filter(|_| running.is_some()),
             made_from: pod.annotations().get(ARCHIVER_POD_HASH_ANNOTATION).cloned(),
             ready_since: changed.map(|it| it.0).filter(|_| is_storing),

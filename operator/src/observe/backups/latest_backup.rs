@@ -10,7 +10,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::watcher::Event};
 
 use super::{
-    agents::is_agent_running, backup_record::LatestBackup, stored_backups::LatestBackupByStore,
+    agents::{is_agent_running, unschedulable_since},
+    backup_record::LatestBackup,
+    stored_backups::LatestBackupByStore,
 };
 use crate::{
     api::{BackupStatus, EtcdBackup, EtcdCluster},
@@ -90,6 +92,16 @@ impl LatestBackupTracker {
         let pods =
             self.pods.get().map(|it| it.objects_by_index_key(&identity.namespace, &identity.name));
         pods.iter().flatten().any(|pod| is_agent_running(pod))
+    }
+
+    /// Returns the name and creation time of a backup pod of this cluster that fits on no node.
+    pub(in crate::observe) fn find_unschedulable_pod(
+        &self,
+        identity: &ClusterIdentity,
+    ) -> Option<(String, Timestamp)> {
+        let pods = self.pods.get()?.objects_by_index_key(&identity.namespace, &identity.name);
+        let stuck = pods.iter().filter_map(|it| Some((it.name_any(), unschedulable_since(it)?)));
+        stuck.min()
     }
 
     /// Returns when the log archiver requested a full backup, corrected for a node clock that runs ahead. The result is

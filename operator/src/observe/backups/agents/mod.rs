@@ -140,6 +140,12 @@ pub(in crate::observe) fn is_agent_running(pod: &Pod) -> bool {
         && all.any(|it| it.name == AGENT_CONTAINER && is_running(it))
 }
 
+/// Returns the creation time of `pod` if the scheduler finds no node for it.
+pub(super) fn unschedulable_since(pod: &Pod) -> Option<Timestamp> {
+    views::unschedulable_message(pod.status.as_ref()?)?;
+    pod.creation_timestamp().filter(|_| pod.metadata.deletion_timestamp.is_none()).map(|it| it.0)
+}
+
 fn agent_termination_message(status: &PodStatus) -> String {
     let own = container_statuses(status).filter(|it| it.name == AGENT_CONTAINER);
     let mut text = own.filter_map(|it| terminated_state(it)?.message.clone());
