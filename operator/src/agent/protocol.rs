@@ -27,6 +27,8 @@ pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "no container image is configure
 pub const STAGING_DIR: &str = "/staging";
 /// The mount path of a volume-based backup store.
 pub const STORE_MOUNT: &str = "/backups";
+/// The mount path of those entries of the store's Secret that are no credentials.
+pub(crate) const STORE_SECRET_MOUNT: &str = "/store";
 /// The mount path of the Secret that holds the `age` secret keys.
 pub const KEYS_MOUNT: &str = "/keys";
 pub(crate) const SNAPSHOT_FILE: &str = "snapshot.db";

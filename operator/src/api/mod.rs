@@ -93,12 +93,12 @@ pub use restore_status::{RestorePhase, RestoreStatus};
 pub(crate) use spec_error::SpecError;
 pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
 pub use storage::{RetentionPolicy, Storage};
+pub(crate) use store::{
+    AZURE_ACCOUNT_KEY, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, STORE_PROXY_ENV_VAR,
+    STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping,
+};
 pub use store::{
     AzureStore, GcsStore, S3Store, SecretReference, ServerSideEncryption, Store, VolumeStore,
-};
-pub(crate) use store::{
-    STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, STORE_PROXY_ENV_VAR,
-    STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping,
 };
 pub use tenant_policy::TenantPolicy;
 pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};

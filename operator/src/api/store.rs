@@ -267,6 +267,9 @@ impl Store {
 /// such as `HTTPS_PROXY`.
 pub(crate) const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
 
+/// The key in the store's Secret, and the environment variable, with the name of the Azure storage account.
+pub(crate) const AZURE_ACCOUNT_KEY: &str = "AZURE_STORAGE_ACCOUNT";
+
 /// The name of the entry that holds the CA bundle in the backup store's Secret. Backup and restore pods mount the
 /// bundle as a file, because it can be too large for an environment variable.
 pub(crate) const STORE_CA_BUNDLE_SECRET_ENTRY: &str = "ca.crt";
@@ -311,7 +314,7 @@ const GCS_CREDENTIALS: &[SecretKeyMapping] = &[
     PROXY_URL_SECRET_KEY_MAPPING,
 ];
 const AZURE_SECRET_KEY_MAPPINGS: &[SecretKeyMapping] = &[
-    secret_key_mapping("AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT", false),
+    secret_key_mapping(AZURE_ACCOUNT_KEY, AZURE_ACCOUNT_KEY, false),
     secret_key_mapping("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
     PROXY_URL_SECRET_KEY_MAPPING,
 ];

@@ -65,6 +65,8 @@ pub(crate) enum ArchiverError {
         #[source]
         why: object_store::Error,
     },
+    #[error("the store's Secret names another storage account, so the continuous backup restarts")]
+    OtherAccount,
     /// The HTTP server for `/readyz` and `/metrics` cannot bind its address.
     #[error("failed to listen on {0}")]
     Listen(SocketAddr, #[source] io::Error),

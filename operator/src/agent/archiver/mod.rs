@@ -5,6 +5,7 @@
 //! - It reports the store as up to date only after a linearizable read confirms that it missed no write.
 //! - If it cannot continue without a new full backup, it exits. The exit code asks the operator for the backup.
 
+mod account;
 mod detached;
 mod error;
 mod health;
@@ -58,8 +59,19 @@ const MAX_REVISIONS_BEHIND_TO_RESUME: i64 = 20_000;
 /// Restarting a single member causes fewer failures than this.
 const FAILED_CONNECTIONS_TO_ASSUME_OUTAGE: u32 = 2;
 
-/// Archives every write until `context.stop` completes.
+/// Archives every write until `context.stop` completes, or the store moves to another account.
 pub(super) async fn run_archiver(
+    job: &ArchiveChangeLogJob,
+    context: &AgentContext,
+) -> Result<(), ArchiverError> {
+    tokio::select! {
+        biased;
+        result = archive_until_stopped(job, context) => result,
+        () = account::wait_for_other_account(context) => Err(ArchiverError::OtherAccount),
+    }
+}
+
+async fn archive_until_stopped(
     job: &ArchiveChangeLogJob,
     context: &AgentContext,
 ) -> Result<(), ArchiverError> {

@@ -28,8 +28,8 @@ use super::{
 };
 use crate::{
     api::{
-        AzureStore, GcsStore, S3Store, STORE_TOKEN_FILE_ENV_VAR, ServerSideEncryption, Store,
-        google_token_audiences,
+        AZURE_ACCOUNT_KEY, AzureStore, GcsStore, S3Store, STORE_TOKEN_FILE_ENV_VAR,
+        ServerSideEncryption, Store, google_token_audiences,
     },
     error::error_chain_to_string,
 };
@@ -181,7 +181,7 @@ fn is_aws_endpoint(address: &str) -> bool {
 }
 
 /// Also trims a byte order mark, which a Secret has if its file was saved on Windows.
-fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
+pub(super) fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
     text.map(|it| it.trim_start_matches('\u{feff}').trim()).filter(|it| !it.is_empty())
 }
 
@@ -314,7 +314,7 @@ async fn open_azure_store(
         let builder = builder.with_account(account);
         identity::with_azure_workload_identity(builder, endpoint.as_deref(), context)?
     } else {
-        let builder = builder.with_account(required_env_var(context, "AZURE_STORAGE_ACCOUNT")?);
+        let builder = builder.with_account(required_env_var(context, AZURE_ACCOUNT_KEY)?);
         builder.with_access_key(required_env_var(context, "AZURE_STORAGE_KEY")?)
     };
     if let Some(endpoint) = endpoint {

@@ -6,8 +6,10 @@ use k8s_openapi::api::core::v1::Toleration;
 use serde_json::{Value, json};
 
 use crate::{
-    agent::protocol::{ARCHIVER_HTTP_PORT, STAGING_DIR, STORE_MOUNT},
-    api::{PodTemplate, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, Store},
+    agent::protocol::{ARCHIVER_HTTP_PORT, STAGING_DIR, STORE_MOUNT, STORE_SECRET_MOUNT},
+    api::{
+        AZURE_ACCOUNT_KEY, PodTemplate, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, Store,
+    },
     resources::{
         VELERO_EXCLUDE_LABEL,
         backup::agent_template::{self as template, AGENT_CONTAINER, INSTANCE_LABEL},
@@ -30,8 +32,6 @@ pub(crate) const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
 pub(crate) const FAILED_NODE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
-
-const STORE_CA_MOUNT_PATH: &str = "/store";
 
 /// Sets `imagePullPolicy`, if given, on the containers that run the operator's image.
 #[must_use]
@@ -83,9 +83,11 @@ pub(crate) fn base_agent_pod_spec(member_template: &PodTemplate, store: &Store) 
         push_to_array(&mut spec["volumes"], volume);
     }
     if let Some((secret, _)) = store.credentials() {
-        let file =
-            json!([{"key": STORE_CA_BUNDLE_SECRET_ENTRY, "path": STORE_CA_BUNDLE_SECRET_ENTRY}]);
-        let secret = json!({"secretName": secret, "optional": true, "items": file});
+        // Unlike its environment, a file shows the log archiver that the account has changed.
+        let account = store.azure.as_ref().map(|_| AZURE_ACCOUNT_KEY);
+        let keys = [STORE_CA_BUNDLE_SECRET_ENTRY].into_iter().chain(account);
+        let files: Vec<_> = keys.map(|key| json!({"key": key, "path": key})).collect();
+        let secret = json!({"secretName": secret, "optional": true, "items": files});
         push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
     }
     insert_optional_fields(&mut spec, scheduling_fields(member_template));
@@ -135,7 +137,7 @@ pub(crate) fn agent_container(
         push_to_array(&mut mounts, json!({"name": "backups", "mountPath": STORE_MOUNT}));
     }
     if store.credentials().is_some() {
-        let mount = json!({"name": "store", "mountPath": STORE_CA_MOUNT_PATH, "readOnly": true});
+        let mount = json!({"name": "store", "mountPath": STORE_SECRET_MOUNT, "readOnly": true});
         push_to_array(&mut mounts, mount);
     }
     json!({
@@ -168,7 +170,7 @@ fn credential_env_vars(store: &Store) -> Vec<Value> {
         let source = json!({"name": secret, "key": it.key, "optional": it.optional});
         json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
     };
-    let ca_file = format!("{STORE_CA_MOUNT_PATH}/{STORE_CA_BUNDLE_SECRET_ENTRY}");
+    let ca_file = format!("{STORE_SECRET_MOUNT}/{STORE_CA_BUNDLE_SECRET_ENTRY}");
     let ca_file = json!({"name": STORE_CA_FILE_ENV_VAR, "value": ca_file});
     let ca_file = (!keys.is_empty()).then_some(ca_file);
     keys.iter().map(variable).chain(ca_file).collect()
