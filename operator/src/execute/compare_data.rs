@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{ActionDeferralReason, Executor};
 use crate::{
-    etcd::{KvHash, MemberClient},
+    etcd::{EtcdCallError, KvHash, MemberClient},
     observe::Observed,
 };
 
@@ -50,15 +50,52 @@ impl Executor<'_> {
             let member = member.map_err(|it| ActionDeferralReason::NobodyToAsk(it.to_string()))?;
             members.push((report.member_id, member));
         }
-        match group_by_hash(&members).await {
-            Ok(groups) => Ok(groups),
-            Err(why) => group_by_revision_and_hash(members).await.ok_or(why),
-        }
+        group_by_data(members).await
     }
 }
 
+/// The calls that a comparison makes.
+trait ComparedMember {
+    async fn current_revision(&self) -> Result<i64, EtcdCallError>;
+    async fn hash_at(&self, revision: i64) -> Result<KvHash, EtcdCallError>;
+}
+
+impl ComparedMember for MemberClient {
+    async fn current_revision(&self) -> Result<i64, EtcdCallError> {
+        self.linearizable_revision().await
+    }
+
+    async fn hash_at(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
+        self.hash_kv_at_revision(revision).await
+    }
+}
+
+/// Compares the revisions first. A hash covers only the revisions up to the first member's, so it would not show that
+/// this member has lost later ones.
+async fn group_by_data(
+    mut members: Vec<(u64, impl ComparedMember)>,
+) -> Result<Vec<BTreeSet<u64>>, ActionDeferralReason> {
+    let mut groups = Vec::new();
+    while !members.is_empty() {
+        let mut reads = Vec::new();
+        // Two rounds, so that each member is read after every other one.
+        for _ in 0..2 {
+            for (id, member) in &members {
+                reads.push((*id, member.current_revision().await?));
+            }
+        }
+        let behind = members_with_lost_revisions(&reads);
+        let newest: Vec<_> = members.extract_if(.., |(id, _)| !behind.contains(id)).collect();
+        if newest.is_empty() {
+            return Err(INCONCLUSIVE);
+        }
+        groups.extend(group_by_hash(&newest).await?);
+    }
+    Ok(groups)
+}
+
 async fn group_by_hash(
-    members: &[(u64, MemberClient)],
+    members: &[(u64, impl ComparedMember)],
 ) -> Result<Vec<BTreeSet<u64>>, ActionDeferralReason> {
     if let [(id, _)] = members {
         return Ok(vec![BTreeSet::from([*id])]);
@@ -70,28 +107,6 @@ async fn group_by_hash(
         first = first.or(Some(hash));
     }
     Ok(groups.into_values().collect())
-}
-
-/// Groups members that may have no revision in common to hash. `None` unless their revisions have diverged.
-async fn group_by_revision_and_hash(
-    members: Vec<(u64, MemberClient)>,
-) -> Option<Vec<BTreeSet<u64>>> {
-    let mut reads = Vec::new();
-    // Two rounds, so that each member is read after every other one.
-    for _ in 0..2 {
-        for (id, member) in &members {
-            reads.push((*id, member.linearizable_revision().await.ok()?));
-        }
-    }
-    let behind = members_with_lost_revisions(&reads);
-    let (lower, higher): (Vec<_>, Vec<_>) =
-        members.into_iter().partition(|(id, _)| behind.contains(id));
-    if lower.is_empty() || higher.is_empty() {
-        return None;
-    }
-    let mut groups = group_by_hash(&higher).await.ok()?;
-    groups.append(&mut group_by_hash(&lower).await.ok()?);
-    Some(groups)
 }
 
 /// `reads` holds the member ID and revision of consecutive linearizable reads. A member that only lags catches up
@@ -109,16 +124,16 @@ fn members_with_lost_revisions(reads: &[(u64, i64)]) -> BTreeSet<u64> {
 
 /// Hashes the revisions that `first` covers, or else all that the member has.
 async fn hash_like(
-    member: &MemberClient,
+    member: &impl ComparedMember,
     first: Option<&KvHash>,
 ) -> Result<KvHash, ActionDeferralReason> {
     // The read also makes the member catch up with the first one.
-    let current = member.linearizable_revision().await?;
+    let current = member.current_revision().await?;
     let revision = first.map_or(current, |it| it.revision);
     // etcd cannot hash at the compact revision, which is the current one in an idle cluster. 0 means the current one.
-    let hash = member.hash_kv_at_revision(if revision == current { 0 } else { revision }).await?;
+    let hash = member.hash_at(if revision == current { 0 } else { revision }).await?;
     let hash = match first {
-        Some(_) if hash.revision != revision => member.hash_kv_at_revision(revision).await?,
+        Some(_) if hash.revision != revision => member.hash_at(revision).await?,
         _ => hash,
     };
     let is_comparable = hash.compact_revision <= hash.revision
@@ -128,7 +143,40 @@ async fn hash_like(
 
 #[cfg(test)]
 mod tests {
-    use super::members_with_lost_revisions;
+    use super::*;
+
+    /// An idle member that has the first writes of one shared history, up to this revision.
+    struct IdleMember(i64);
+
+    impl ComparedMember for IdleMember {
+        async fn current_revision(&self) -> Result<i64, EtcdCallError> {
+            Ok(self.0)
+        }
+
+        async fn hash_at(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
+            let revision = if revision == 0 { self.0 } else { revision };
+            let hash = u32::try_from(revision).ok().filter(|_| revision <= self.0);
+            Ok(KvHash {
+                revision,
+                compact_revision: 0,
+                hash: hash.ok_or(EtcdCallError::Compacted)?,
+            })
+        }
+    }
+
+    #[tokio::test]
+    async fn an_idle_member_that_lost_its_last_writes_differs_in_any_position() {
+        for (revisions, expected) in [
+            ([9, 9, 9], vec![vec![1, 2, 3]]),
+            ([9, 9, 7], vec![vec![1, 2], vec![3]]),
+            ([7, 9, 9], vec![vec![2, 3], vec![1]]),
+            ([7, 8, 9], vec![vec![3], vec![2], vec![1]]),
+        ] {
+            let groups = group_by_data((1..).zip(revisions.map(IdleMember)).collect()).await;
+            let groups: Vec<Vec<u64>> = groups.into_iter().flatten().map(Vec::from_iter).collect();
+            assert_eq!(groups, expected, "{revisions:?}");
+        }
+    }
 
     #[test]
     fn only_a_revision_below_an_earlier_read_counts_as_diverged() {
