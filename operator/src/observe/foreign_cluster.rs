@@ -48,19 +48,20 @@ fn discard_foreign_member_statuses(
     observed: &mut Observed,
     is_foreign: impl Fn(&PodView, &MemberStatusResponse) -> bool,
 ) -> bool {
-    let mut has_discarded = false;
-    for (ordinal, report) in &mut observed.reports {
-        let Some(pod) = observed.pods.get_mut(ordinal) else { continue };
-        if report.as_ref().is_ok_and(|it| is_foreign(pod, it)) {
-            let why = format!(
-                "a different etcd cluster answers at this pod's address. {HOST_NETWORK_PORT_CONFLICT_HINT}"
-            );
-            (*report, pod.not_running_reason) = (Err(why.clone()), Some(why));
-            observed.databases.remove(ordinal);
-            has_discarded = true;
+    let why = format!(
+        "a different etcd cluster answers at this pod's address. {HOST_NETWORK_PORT_CONFLICT_HINT}"
+    );
+    let mut foreign = Vec::new();
+    for (ordinal, pod) in &mut observed.pods {
+        if matches!(observed.reports.get(ordinal), Some(Ok(report)) if is_foreign(pod, report)) {
+            pod.not_running_reason = Some(why.clone());
+            foreign.push(*ordinal);
         }
     }
-    has_discarded
+    for ordinal in &foreign {
+        observed.discard_report(*ordinal, &why);
+    }
+    !foreign.is_empty()
 }
 
 /// Returns a message for the user if the pod's etcd exited because its port is in use. An unrelated etcd on the same

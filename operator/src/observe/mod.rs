@@ -231,6 +231,14 @@ pub struct Observed {
     pub status: EtcdClusterStatus,
 }
 
+impl Observed {
+    /// Replaces a status response that must not be trusted with the error `why`.
+    fn discard_report(&mut self, ordinal: u32, why: &str) {
+        self.reports.insert(ordinal, Err(why.to_owned()));
+        self.databases.remove(&ordinal);
+    }
+}
+
 /// The cluster's live Kubernetes objects, which are compared with the desired ones to detect drift.
 #[derive(Clone, Debug, Default)]
 pub struct LiveObjects {

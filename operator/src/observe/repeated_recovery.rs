@@ -17,11 +17,10 @@ impl Observed {
         identity: &ClusterIdentity,
     ) -> bool {
         let Some(survivor) = self.survivor_in_own_cluster(identity) else { return false };
-        let mut reports = self.reports.iter_mut();
+        let mut reports = self.reports.iter();
         let found = reports.find(|(_, it)| it.as_ref().is_ok_and(|it| it.member_id == survivor));
-        let Some((ordinal, report)) = found else { return false };
-        *report = Err(REPEATED_RECOVERY_MESSAGE.to_owned());
-        self.databases.remove(ordinal);
+        let Some((&ordinal, _)) = found else { return false };
+        self.discard_report(ordinal, REPEATED_RECOVERY_MESSAGE);
         true
     }
 

@@ -19,8 +19,7 @@ impl Observed {
         self.split_brain_member = marked.and_then(|it| parse_member_id(&it.id));
         if self.split_brain_member.is_some_and(|id| self.status_response_by_member_id(id).is_some())
         {
-            self.reports.insert(0, Err(SPLIT_BRAIN_MESSAGE.to_owned()));
-            self.databases.remove(&0);
+            self.discard_report(0, SPLIT_BRAIN_MESSAGE);
         }
     }
 }
