@@ -244,7 +244,7 @@ impl RestartReason {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced | Self::MarkedInactive)
     }
 
-    fn may_lack_member(self) -> bool {
+    pub(super) fn may_lack_member(self) -> bool {
         matches!(
             self,
             Self::VolumeGone | Self::Displacing | Self::NodeUnreachable | Self::SurvivorRemoved

@@ -190,14 +190,11 @@ fn restart_preconditions(
     // A quorum recovery restarts the pod even if its node is cordoned.
     let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver)
         // These pods need no node afterwards.
-        || matches!(why, RestartReason::NodeUnreachable | RestartReason::Displacing | RestartReason::SurvivorRemoved);
+        || why.may_lack_member();
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     let is_volume_gone = why == RestartReason::VolumeGone;
-    let relies_on_pvc = is_outdated
-        || (observed.is_pvc_intact(ordinal)
-            && !is_volume_gone
-            && why != RestartReason::SurvivorRemoved);
+    let relies_on_pvc = is_outdated || (observed.is_pvc_intact(ordinal) && !is_volume_gone);
     vec![
         last_copy::voter_making_pod_deletion_safe(observed, ordinal).map(Precondition::KeepsVolume),
         is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),

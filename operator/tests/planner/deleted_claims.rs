@@ -239,6 +239,17 @@ fn the_pod_of_a_replaced_survivor_is_deleted_before_any_other_step() {
 }
 
 #[test]
+fn a_removed_survivor_that_still_answers_from_a_force_deleted_pvc_loses_its_pod() {
+    let (desired, mut observed) = read(&format!("{THREE_MEMBERS}\n recovered 1"));
+    let Membership::Known { members, .. } = &mut observed.membership else { unreachable!() };
+    members.remove(1);
+    observed.claims.remove(&1);
+    observed.pods.get_mut(&1).expect("a pod").refreshed = true;
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
+}
+
+#[test]
 fn a_survivor_that_forces_a_second_new_cluster_is_not_followed() {
     let is_ignored = |change: fn(&mut Observed)| {
         let (desired, mut observed) = read(

@@ -27,12 +27,15 @@ pub(in crate::plan) fn would_pod_deletion_lose_data(
 /// A member that is removed while it is cut off keeps running, or seems to if its node is dead. Its pod may go if the
 /// operator has retained the volume, or a voter has the data.
 fn is_data_of_former_member_dispensable(observed: &Observed, ordinal: u32) -> bool {
-    let Some(claim) = observed.claims.get(&ordinal) else { return false };
-    let id = claim.data_of.as_ref().map(|it| parse_member_id(&it.member));
-    let members = id.zip(observed.membership.members());
-    members.is_some_and(|(id, all)| all.iter().all(|it| Some(it.id) != id))
-        && (claim.kept == Some(DroppedMemberDataRetention::Volume)
-            || has_voter_with_durable_data(observed))
+    let claim = observed.claims.get(&ordinal);
+    let recorded = claim.and_then(|it| parse_member_id(&it.data_of.as_ref()?.member));
+    let is_retained =
+        recorded.and(claim).is_some_and(|it| it.kept == Some(DroppedMemberDataRetention::Volume));
+    // If the PVC was force-deleted, only the member itself still tells whose data the pod holds.
+    let owner = recorded.or(observed.status_response_by_ordinal(ordinal).map(|it| it.member_id));
+    let members = owner.zip(observed.membership.members());
+    members.is_some_and(|(owner, all)| all.iter().all(|it| it.id != owner))
+        && (is_retained || has_voter_with_durable_data(observed))
 }
 
 pub(crate) fn name_of_member_with_deleted_pvc(

@@ -70,10 +70,7 @@ pub(in crate::plan) fn replace_restart_that_would_lose_data(
     action: Action,
 ) -> Result<Action, Waiting> {
     let Action::RestartPod { ordinal, uid, why } = &action else { return Ok(action) };
-    let has_no_data = matches!(
-        why,
-        RestartReason::VolumeGone | RestartReason::NodeUnreachable | RestartReason::SurvivorRemoved
-    );
+    let has_no_data = matches!(why, RestartReason::VolumeGone | RestartReason::NodeUnreachable);
     if has_no_data || !would_pod_deletion_lose_data(desired, observed, *ordinal) {
         return Ok(action);
     }

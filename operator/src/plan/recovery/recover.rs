@@ -319,7 +319,8 @@ pub(in crate::plan) fn finish_recovery(
 fn delete_pod_of_removed_survivor(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
     let observed = cluster.observed;
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
-        pod.refreshed && !pod.terminating && !cluster.members.contains_key(ordinal)
+        let is_former = pod.refreshed && !pod.terminating && !cluster.members.contains_key(ordinal);
+        is_former && !would_pod_deletion_lose_data(cluster.desired, observed, **ordinal)
     })?;
     action_to_restart_pod(observed, *ordinal, RestartReason::SurvivorRemoved)
         .filter(|_| observed.status.recoveries > 0)
