@@ -174,6 +174,7 @@ fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> RuleC
         | RemovalReason::LearnerTimedOut
         | RemovalReason::LearnerUnverified
         | RemovalReason::LeftByRecovery
+        | RemovalReason::RecoveryOvertaken
         | RemovalReason::LearnerHasRemovedId => Err(OperatorRuleViolation::RemovedUnasked(slot)),
     }
 }

@@ -1,4 +1,4 @@
-//! Reads, hashes and rewrites etcd database files and snapshots without running etcd. `wal` commits a write-ahead log.
+//! Reads, hashes and rewrites etcd database files and snapshots without running etcd. `wal` edits a write-ahead log.
 //!
 //! The format is little-endian bbolt (`page.go`, `meta.go` and `node.go` in bbolt). `pages` has the page layout, `read`
 //! and `write` handle the B+ trees, and `schema` has etcd's buckets and encodings. A *row* is one key-value pair of a
@@ -27,5 +27,5 @@ pub use rewrite::{
     ChangeToReplay, DatabaseRewriteError, DatabaseRewriteOutcome, FALLBACK_REVISION_BUMP,
     ReplayStreamFactory, RewriteOptions, rewrite, rewrite_and_replay_later_writes,
 };
-pub use wal::{WalError, commit_all_entries};
+pub use wal::{WalError, force_new_cluster};
 pub use write::{DEFAULT_PAGE_SIZE, DatabaseWriter};

@@ -1,14 +1,16 @@
-//! Marks every entry in the write-ahead log (WAL) of a stopped member as committed.
+//! Turns a stopped member into a cluster of its own, by appending to its write-ahead log (WAL) the membership changes that
+//! etcd's `force-new-cluster` would append (`CreateConfigChangeEnts` in etcd's `server/storage/util.go`).
 //!
-//! `force-new-cluster` discards the entries above the stored commit index. etcd does not sync that index, and a follower
-//! learns it only after the client has its response, so those entries can be acknowledged writes.
+//! It differs from that flag in two ways. The flag discards the entries above the stored commit index. etcd does not sync
+//! that index, and a follower learns it only after the client has its response, so those entries can be acknowledged
+//! writes. The flag also makes a learner panic with "removed all voters".
 //!
 //! A WAL file is a sequence of frames: a length, and a `walpb.Record` (etcd's `server/storage/wal/encoder.go`).
 //!
 //! Invariants: no intact record is changed. A log that is corrupt before its end is left as it is.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File, TryLockError},
     io::{self, BufReader, Read, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
@@ -25,9 +27,13 @@ const STATE_RECORD: i64 = 3;
 const CRC_RECORD: i64 = 4;
 const SNAPSHOT_RECORD: i64 = 5;
 
-/// `raftpb.EntryConfChange` and `raftpb.ConfChangeRemoveNode`.
+/// `raftpb.EntryConfChange`.
 const CONF_CHANGE_ENTRY: i32 = 1;
+
+/// The values of `raftpb.ConfChangeType`. `ADD_NODE` also promotes a learner.
+const ADD_NODE: i32 = 0;
 const REMOVE_NODE: i32 = 1;
+const ADD_LEARNER_NODE: i32 = 3;
 
 const FRAME_HEADER_BYTES: usize = 8;
 /// The unit that a disk writes atomically.
@@ -43,6 +49,8 @@ pub enum WalError {
     InUse,
     #[error("the data directory has no write-ahead log")]
     Missing,
+    #[error("the write-ahead log does not show that its member has joined the cluster")]
+    NotAMember,
 }
 
 #[derive(Message)]
@@ -80,25 +88,43 @@ struct Entry {
 
 #[derive(Message)]
 struct ConfChange {
-    #[prost(int32, tag = "2")]
+    #[prost(int32, required, tag = "2")]
     kind: i32,
     #[prost(uint64, tag = "3")]
     member: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    context: Bytes,
 }
 
-/// The member's ID in `etcdserverpb.Metadata`, or the index in `walpb.Snapshot`.
 #[derive(Message)]
-struct FirstField {
+struct Metadata {
     #[prost(uint64, tag = "1")]
-    value: u64,
+    member: u64,
 }
 
-/// Raises the commit index in the WAL of `data_dir` to the last entry, and returns how many entries that commits. Stops
-/// before an entry that removes the member itself, because etcd would exit.
+#[derive(Message)]
+struct Snapshot {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+    #[prost(message, tag = "3")]
+    members: Option<ConfState>,
+}
+
+#[derive(Message)]
+struct ConfState {
+    #[prost(uint64, repeated, packed = "false", tag = "1")]
+    voters: Vec<u64>,
+    #[prost(uint64, repeated, packed = "false", tag = "2")]
+    learners: Vec<u64>,
+}
+
+/// Commits all entries in the WAL of `data_dir`, makes its member the only one, and returns how many existing entries
+/// that commits. Stops before an entry that removes the member itself, because etcd would exit.
 ///
 /// # Errors
-/// Fails if the log is missing, corrupt or in use, or cannot be written.
-pub fn commit_all_entries(data_dir: &Path) -> Result<u64, WalError> {
+/// Fails if the log is missing, corrupt or in use, or cannot be written. With [`WalError::NotAMember`], the entries are
+/// committed, but the membership is unchanged.
+pub fn force_new_cluster(data_dir: &Path) -> Result<u64, WalError> {
     let or_missing = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => WalError::Missing,
         _ => error.into(),
@@ -119,12 +145,13 @@ pub fn commit_all_entries(data_dir: &Path) -> Result<u64, WalError> {
     for file in &files {
         end = log.read_file(file, file == last)?;
     }
-    let removal = log.own_removals.range(log.state.commit + 1..).next();
-    let commit = removal.map_or(log.last_index, |it| it - 1);
-    if commit <= log.state.commit {
-        return Ok(0);
+    let kept = log.last_index_to_keep();
+    let changes = log.changes_to_stand_alone(kept);
+    let outcome = changes.as_ref().map(|_| kept - log.state.commit).ok_or(WalError::NotAMember);
+    let records = log.records_to_commit(kept, &changes.unwrap_or_default());
+    if records.is_empty() {
+        return outcome;
     }
-    let state = HardState { commit, term: log.state.term.max(log.last_term), ..log.state };
     if log.is_torn {
         // etcd keeps the same copy when it repairs a log.
         fs::copy(last, last.with_extension("wal.broken"))?;
@@ -133,9 +160,9 @@ pub fn commit_all_entries(data_dir: &Path) -> Result<u64, WalError> {
     // What follows the last record is preallocated space, or a torn write that would look corrupt after a new record.
     file.set_len(end)?;
     file.seek(SeekFrom::End(0))?;
-    file.write_all(&encode_frame(STATE_RECORD, &state.encode_to_vec(), &mut log.checksum))?;
+    file.write_all(&records)?;
     file.sync_all()?;
-    Ok(commit - log.state.commit)
+    outcome
 }
 
 #[derive(Default)]
@@ -146,11 +173,63 @@ struct Log {
     last_index: u64,
     last_term: u64,
     is_torn: bool,
-    /// The indexes of the entries that remove `member`.
-    own_removals: BTreeSet<u64>,
+    /// The membership changes and the snapshots' memberships, by index.
+    changes: BTreeMap<u64, ConfChange>,
+    snapshots: BTreeMap<u64, ConfState>,
 }
 
 impl Log {
+    fn last_index_to_keep(&self) -> u64 {
+        let mut uncommitted = self.changes.range(self.state.commit + 1..);
+        let removal =
+            uncommitted.find(|(_, it)| (it.kind, it.member) == (REMOVE_NODE, self.member));
+        removal.map_or(self.last_index, |(index, _)| index - 1).max(self.state.commit)
+    }
+
+    /// Returns the changes after entry `index` that leave this member as the only voter. `None` if it is no member then.
+    /// They may include the removal of a member whose addition etcd had rejected, which etcd rejects too.
+    fn changes_to_stand_alone(&self, index: u64) -> Option<Vec<ConfChange>> {
+        // etcd ignores a snapshot above the commit index.
+        let snapshot = self.snapshots.range(..=self.state.commit).next_back();
+        let mut is_voter = BTreeMap::new();
+        if let Some((_, members)) = snapshot {
+            is_voter.extend(members.voters.iter().map(|id| (*id, true)));
+            is_voter.extend(members.learners.iter().map(|id| (*id, false)));
+        }
+        let later = self.changes.range(snapshot.map_or(0, |(at, _)| at + 1)..);
+        for (_, change) in later.take_while(|(at, _)| **at <= index) {
+            match change.kind {
+                ADD_NODE => is_voter.insert(change.member, true),
+                ADD_LEARNER_NODE => is_voter.insert(change.member, false),
+                REMOVE_NODE => is_voter.remove(&change.member),
+                _ => None,
+            };
+        }
+        let member = self.member;
+        let context = format!(r#"{{"id":{member},"isPromote":true}}"#).into();
+        let promotion =
+            (!is_voter.remove(&member)?).then_some(ConfChange { kind: ADD_NODE, member, context });
+        let removal = |member| ConfChange { kind: REMOVE_NODE, member, context: Bytes::new() };
+        Some(promotion.into_iter().chain(is_voter.into_keys().map(removal)).collect())
+    }
+
+    /// Encodes the records that put `changes` after entry `index`, and commit all up to there. Empty if that is so already.
+    fn records_to_commit(&self, index: u64, changes: &[ConfChange]) -> Vec<u8> {
+        let (term, mut checksum) = (self.state.term.max(self.last_term), self.checksum);
+        let (mut commit, mut records) = (index, Vec::new());
+        for change in changes {
+            commit += 1;
+            let data = change.encode_to_vec().into();
+            let entry = Entry { kind: CONF_CHANGE_ENTRY, term, index: commit, data };
+            records.extend(encode_frame(ENTRY_RECORD, &entry.encode_to_vec(), &mut checksum));
+        }
+        if commit > self.state.commit {
+            let state = HardState { commit, term, ..self.state };
+            records.extend(encode_frame(STATE_RECORD, &state.encode_to_vec(), &mut checksum));
+        }
+        records
+    }
+
     /// Reads all records of a file, and returns the offset at which they end. Only the last file may end in a torn write.
     fn read_file(&mut self, path: &Path, is_last: bool) -> Result<u64, WalError> {
         let (mut file, mut offset) = (BufReader::new(File::open(path)?), 0);
@@ -185,30 +264,32 @@ impl Log {
             return None;
         }
         match kind {
-            METADATA_RECORD => self.member = FirstField::decode(data).ok()?.value,
+            METADATA_RECORD => self.member = Metadata::decode(data).ok()?.member,
             STATE_RECORD => self.state = HardState::decode(data).ok()?,
             ENTRY_RECORD => self.append(Entry::decode(data).ok()?)?,
-            // A snapshot from the leader replaces the log, whose entries stay in the file.
-            SNAPSHOT_RECORD if FirstField::decode(data).ok()?.value > self.state.commit => {
-                self.last_index = self.state.commit;
-                self.own_removals.clear();
-            }
-            SNAPSHOT_RECORD | CRC_RECORD => {}
+            SNAPSHOT_RECORD => self.add_snapshot(Snapshot::decode(data).ok()?),
+            CRC_RECORD => {}
             _ => return None,
         }
         self.checksum = checksum;
         Some(())
     }
 
+    fn add_snapshot(&mut self, Snapshot { index, members }: Snapshot) {
+        // A snapshot from the leader replaces the log, whose entries stay in the file.
+        if index > self.state.commit {
+            self.last_index = self.state.commit;
+            self.changes.split_off(&(self.state.commit + 1));
+        }
+        self.snapshots.extend(members.map(|it| (index, it)));
+    }
+
     /// A new leader's entry replaces those from its index on.
     fn append(&mut self, entry: Entry) -> Option<()> {
         (self.last_index, self.last_term) = (entry.index, entry.term);
-        self.own_removals.split_off(&entry.index);
+        self.changes.split_off(&entry.index);
         if entry.kind == CONF_CHANGE_ENTRY {
-            let change = ConfChange::decode(entry.data).ok()?;
-            if (change.kind, change.member) == (REMOVE_NODE, self.member) {
-                self.own_removals.insert(entry.index);
-            }
+            self.changes.insert(entry.index, ConfChange::decode(entry.data).ok()?);
         }
         Some(())
     }
@@ -257,9 +338,18 @@ mod tests {
         (ENTRY_RECORD, Entry { kind: 0, term: 2, index, data }.encode_to_vec())
     }
 
-    fn removal(index: u64, member: u64) -> (i64, Vec<u8>) {
-        let data = ConfChange { kind: REMOVE_NODE, member }.encode_to_vec().into();
+    fn change(index: u64, kind: i32, member: u64) -> (i64, Vec<u8>) {
+        let data = ConfChange { kind, member, context: Bytes::new() }.encode_to_vec().into();
         (ENTRY_RECORD, Entry { kind: CONF_CHANGE_ENTRY, term: 2, index, data }.encode_to_vec())
+    }
+
+    fn removal(index: u64, member: u64) -> (i64, Vec<u8>) {
+        change(index, REMOVE_NODE, member)
+    }
+
+    fn snapshot(index: u64, voters: &[u64], learners: &[u64]) -> (i64, Vec<u8>) {
+        let members = Some(ConfState { voters: voters.into(), learners: learners.into() });
+        (SNAPSHOT_RECORD, Snapshot { index, members }.encode_to_vec())
     }
 
     fn empty_data_dir() -> io::Result<tempfile::TempDir> {
@@ -270,15 +360,21 @@ mod tests {
         Ok(dir)
     }
 
-    /// Writes a WAL file for each list of records, lets `damage` change the last one, and commits the log. Returns the
-    /// number of committed entries and the stored commit index.
+    /// Returns the number of committed entries and the stored commit index.
     fn commit(files: &[Records], damage: impl Fn(&mut Vec<u8>)) -> Result<(u64, u64), WalError> {
+        force(files, damage).map(|(count, log)| (count, log.state.commit))
+    }
+
+    /// Writes a WAL file for each list of records, lets `damage` change the last one, and forces a new cluster. The log
+    /// starts with one voter. Returns the number of committed entries and the new log.
+    fn force(files: &[Records], damage: impl Fn(&mut Vec<u8>)) -> Result<(u64, Log), WalError> {
         let dir = empty_data_dir()?;
         let path = |number: usize| dir.path().join(format!("member/wal/{number}.wal"));
         let mut checksum = 0;
         for (number, records) in files.iter().enumerate() {
-            let member = FirstField { value: MEMBER }.encode_to_vec();
-            let head = [(CRC_RECORD, Vec::new()), (METADATA_RECORD, member)];
+            let member = Metadata { member: MEMBER }.encode_to_vec();
+            let head =
+                [(CRC_RECORD, Vec::new()), (METADATA_RECORD, member), snapshot(0, &[MEMBER], &[])];
             let frames = head.iter().chain(records);
             let mut bytes: Vec<u8> =
                 frames.flat_map(|(kind, data)| encode_frame(*kind, data, &mut checksum)).collect();
@@ -287,12 +383,14 @@ mod tests {
             }
             fs::write(path(number), bytes)?;
         }
-        let count = commit_all_entries(dir.path())?;
-        assert_eq!(commit_all_entries(dir.path())?, 0, "a second run changes nothing");
+        let count = force_new_cluster(dir.path())?;
+        let written = fs::read(path(files.len() - 1))?;
+        assert_eq!(force_new_cluster(dir.path())?, 0);
+        assert_eq!(fs::read(path(files.len() - 1))?, written, "a second run changes nothing");
         let mut log = Log::default();
         log.read_file(&path(files.len() - 1), count == 0)?;
         assert_eq!((log.state.term, log.state.vote), (2, 9));
-        Ok((count, log.state.commit))
+        Ok((count, log))
     }
 
     fn preallocate(bytes: &mut Vec<u8>) {
@@ -301,7 +399,7 @@ mod tests {
 
     #[test]
     fn the_commit_index_rises_to_the_last_entry_that_the_member_can_apply() {
-        let snapshot = (SNAPSHOT_RECORD, FirstField { value: 2 }.encode_to_vec());
+        let snapshot = snapshot(2, &[MEMBER], &[]);
         let cases = [
             ("uncommitted entries", vec![put(2), put(3)], (2, 3)),
             ("nothing to commit", vec![put(2), state(2)], (0, 2)),
@@ -318,11 +416,35 @@ mod tests {
     }
 
     #[test]
+    fn the_member_becomes_the_only_voter() {
+        let (promoted, removed) = ((ADD_NODE, MEMBER), |id| (REMOVE_NODE, id));
+        let learner = snapshot(1, &[8], &[MEMBER]);
+        let cases = [
+            ("a voter", vec![snapshot(1, &[MEMBER, 8], &[9])], vec![removed(8), removed(9)]),
+            ("a learner", vec![learner.clone()], vec![promoted, removed(8)]),
+            ("a stored promotion", vec![learner, change(2, ADD_NODE, MEMBER)], vec![removed(8)]),
+            ("a later member", vec![change(2, ADD_LEARNER_NODE, 8)], vec![removed(8)]),
+            ("a former member", vec![change(2, ADD_NODE, 8), removal(3, 8)], vec![]),
+            ("an overwritten member", vec![change(2, ADD_NODE, 8), put(2)], vec![]),
+            ("its own removal", vec![change(2, ADD_NODE, 8), removal(3, MEMBER)], vec![removed(8)]),
+        ];
+        for (case, tail, expected) in cases {
+            let records = [vec![put(1), state(1)], tail].concat();
+            let (count, log) = force(&[records], preallocate).expect(case);
+            let added = log.changes.range(count + 2..).map(|(_, it)| (it.kind, it.member));
+            assert_eq!(added.collect::<Vec<_>>(), expected, "{case}");
+            assert_eq!(log.state.commit, log.last_index, "{case}");
+        }
+        let outsider = force(&[vec![put(1), state(1), snapshot(1, &[8], &[])]], preallocate);
+        assert!(matches!(outsider, Err(WalError::NotAMember)));
+    }
+
+    #[test]
     fn the_log_of_a_running_member_is_not_touched() {
         let dir = empty_data_dir().expect("a folder");
         let database = File::open(dir.path().join("member/snap/db")).expect("a file");
         database.lock().expect("the lock");
-        assert!(matches!(commit_all_entries(dir.path()), Err(WalError::InUse)));
+        assert!(matches!(force_new_cluster(dir.path()), Err(WalError::InUse)));
     }
 
     #[test]

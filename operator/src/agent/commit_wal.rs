@@ -1,7 +1,6 @@
-//! Commits the whole write-ahead log (WAL) of a data directory just before etcd opens it with `force-new-cluster`.
+//! Commits the whole write-ahead log (WAL) of a data directory, and makes its member the only one, just before etcd opens it.
 //!
-//! Invariant: a member's WAL changes only if its configuration file has that flag. A member that started without it
-//! would apply entries that its cluster may have overwritten.
+//! Invariant: a member's WAL changes only if its configuration file is that of a released quorum recovery.
 
 use std::{io, path::Path};
 
@@ -9,7 +8,7 @@ use clap::Args;
 use tracing::{info, warn};
 
 use super::protocol::{DATA_DIR_SETTING, FORCE_NEW_CLUSTER_LINE, RECOVERY_ON_HOLD_LINE};
-use crate::database::{WalError, commit_all_entries};
+use crate::database::{WalError, force_new_cluster};
 
 /// Arguments for committing a write-ahead log.
 #[derive(Args, Clone, Debug)]
@@ -18,14 +17,14 @@ pub struct CommitWalJob {
     /// A data directory that no cluster will use again.
     #[arg(long)]
     data_dir: Option<String>,
-    /// A member's etcd configuration file. Nothing happens unless it exists and sets force-new-cluster.
+    /// A member's etcd configuration file. Nothing happens unless it exists and is that of a quorum recovery.
     #[arg(long)]
     config_file: Option<String>,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum CommitWalError {
-    /// If etcd started now, a later restart of its container could read the flag without this step.
+    /// If etcd started now, a later restart of its container could read the released file without this step.
     #[error("waiting for the operator to release the quorum recovery")]
     OnHold,
     #[error("failed to read the member's configuration file")]
@@ -58,7 +57,8 @@ impl CommitWalJob {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(CommitWalError::Config)?,
         };
-        let has_line = |line: &str| config.lines().any(|it| it == line);
+        // The operator writes the flag as a comment, so that etcd itself never applies it.
+        let has_line = |line: &str| config.lines().any(|it| it.trim_start_matches("# ") == line);
         if has_line(RECOVERY_ON_HOLD_LINE) {
             return Err(CommitWalError::OnHold);
         }
@@ -70,10 +70,12 @@ impl CommitWalJob {
         let Some(dir) = self.data_dir_to_commit(|path| std::fs::read_to_string(path))? else {
             return Ok(());
         };
-        match commit_all_entries(Path::new(&dir)) {
-            Ok(entries) => info!(dir, entries, "committed the entries above the commit index"),
+        match force_new_cluster(Path::new(&dir)) {
+            Ok(entries) => info!(dir, entries, "committed the log, and removed all other members"),
             // etcd rejects such a directory, and the operator takes its exit as the evidence of data loss.
             Err(error @ (WalError::Missing | WalError::Corrupt { .. })) => warn!(dir, %error),
+            // The etcd that reads a copy has the flag, which adds the member.
+            Err(error @ WalError::NotAMember) if self.data_dir.is_some() => warn!(dir, %error),
             Err(error) => return Err(error.into()),
         }
         Ok(())
@@ -89,7 +91,8 @@ mod tests {
         let job = CommitWalJob { data_dir: None, config_file: Some("demo-0.yaml".into()) };
         let with = |lines: &str| job.data_dir_to_commit(|_| Ok(format!("data-dir: /a\n{lines}")));
         assert_eq!(with("").expect("an ordinary member"), None);
-        assert_eq!(with(FORCE_NEW_CLUSTER_LINE).expect("a survivor").as_deref(), Some("/a"));
+        let released = with(&format!("# {FORCE_NEW_CLUSTER_LINE}"));
+        assert_eq!(released.expect("a survivor").as_deref(), Some("/a"));
         let held = with(&format!("{FORCE_NEW_CLUSTER_LINE}\n{RECOVERY_ON_HOLD_LINE}"));
         assert!(matches!(held, Err(CommitWalError::OnHold)));
         let dropped = job.data_dir_to_commit(|_| Err(io::ErrorKind::NotFound.into()));

@@ -1,7 +1,9 @@
-//! Ignores the survivor of a quorum recovery if it has applied `force-new-cluster` a second time.
+//! Ignores the survivor of a quorum recovery if it has formed a cluster of one beside the real cluster. It then has that
+//! cluster's ID, but lacks its later writes.
 //!
-//! A survivor whose PVC was deleted keeps its pod, and with it perhaps a mounted file that still has the flag. If its
-//! container restarts, it leads a cluster of one with the real cluster's ID, and lacks that cluster's later writes.
+//! That happens if the other members have regained quorum and removed it. It also happens if it applies
+//! `force-new-cluster` again: after a recovery without the init container, a survivor whose PVC was deleted keeps its pod,
+//! and with it perhaps a mounted file that still has the flag.
 
 use super::{Observed, parse_member_id};
 use crate::cluster::identity::ClusterIdentity;
@@ -27,7 +29,8 @@ impl Observed {
     fn survivor_in_own_cluster(&self, identity: &ClusterIdentity) -> Option<u64> {
         let [survivor] = self.membership.members()? else { return None };
         let recovery = identity.parse_recovery_number_from_name(&survivor.name)?;
-        let was_removed = self.member_status_by_id(survivor.id).is_none();
+        let was_removed =
+            !self.status.members.is_empty() && self.member_status_by_id(survivor.id).is_none();
         // The status that counts a recovery lists only its survivor, so any other voter has joined since. A voter
         // that the operator has removed stops responding.
         let voters = self.status.members.iter().filter(|it| !it.learner);
@@ -35,6 +38,6 @@ impl Observed {
             .filter_map(|it| parse_member_id(&it.id))
             .any(|id| id != survivor.id && self.status_response_by_member_id(id).is_some());
         let is_counted = recovery <= self.status.recoveries;
-        (is_counted && (was_removed || has_left_voter_behind)).then_some(survivor.id)
+        (was_removed || is_counted && has_left_voter_behind).then_some(survivor.id)
     }
 }

@@ -162,6 +162,8 @@ pub enum RemovalReason {
     LearnerUnverified,
     /// The learner is from before a quorum recovery.
     LeftByRecovery,
+    /// The other members regained quorum after a quorum recovery may have changed this member's log.
+    RecoveryOvertaken,
     /// The learner has no node, or has one that a voter may need. It is added again once it has room.
     NoRoom,
     /// The member's node or zone would lower the failure tolerance. It is added again elsewhere.
@@ -362,6 +364,9 @@ impl Action {
             }
             RemoveMember { why: RemovalReason::NoRoom, .. } => {
                 write!(f, "remove learner {member} until it has a node and a volume")
+            }
+            RemoveMember { why: RemovalReason::RecoveryOvertaken, .. } => {
+                write!(f, "remove member {member}, because quorum returned during its recovery")
             }
             RemoveMember { why: RemovalReason::Down, .. } => {
                 write!(f, "remove member {member}, which has been down for too long, to replace it")

@@ -394,8 +394,8 @@ fn plan_for_known_membership(
     let Some(cluster) = ClusterWithKnownMembers::from_membership(desired, observed, members) else {
         return wait_for_peer_url_repair(desired, observed, members);
     };
-    if let Some(waiting) = recovery::recover::wait_reason_if_recovery_not_recorded(&cluster) {
-        return Plan::wait(waiting);
+    if let Some(plan) = recovery::recover::plan_for_unrecorded_recovery(&cluster) {
+        return plan;
     }
     let files = || {
         let (ids, started) = (cluster.member_ids_by_ordinal(), cluster.started_ordinals());

@@ -30,8 +30,6 @@ const WAL_COMMIT_COMMENT_PREFIX: &str = "# an init container commits the log; fa
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
 const CONFIG_LINE_TO_BLOCK_STARTUP: &str = "strict-reconfig-check: stopped by its user";
-/// The prefix of the comment line in which [`with_pre_recovery_pod_uid`] records a pod's UID in an etcd config file.
-const PREVIOUS_POD_UID_COMMENT_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
 /// to finish a bootstrap that an earlier operator release started.
@@ -132,7 +130,8 @@ pub(crate) enum WalCommitStage {
     Skipped,
 }
 
-/// Records `progress` in the config file of a quorum recovery.
+/// Records `progress` in the config file of a quorum recovery. Unless the init container is skipped, it does the work of
+/// `force-new-cluster`, and the flag becomes a comment. etcd would apply it again at every restart of its container.
 pub(crate) fn with_wal_commit(
     mut files: BTreeMap<String, String>,
     progress: WalCommit,
@@ -142,9 +141,12 @@ pub(crate) fn with_wal_commit(
     let lines = match progress.stage {
         WalCommitStage::OnHold => format!("{comment}{RECOVERY_ON_HOLD_LINE}\n"),
         WalCommitStage::Released => comment,
-        WalCommitStage::Skipped => String::new(),
+        WalCommitStage::Skipped => return files,
     };
-    files.values_mut().for_each(|file| *file += &lines);
+    for file in files.values_mut() {
+        *file =
+            file.replace(FORCE_NEW_CLUSTER_LINE, &format!("# {FORCE_NEW_CLUSTER_LINE}")) + &lines;
+    }
     files
 }
 
@@ -156,21 +158,6 @@ pub(crate) fn wal_commit_in_config(file: &str) -> WalCommit {
         (None, _) => WalCommitStage::Skipped,
     };
     WalCommit { stage, failing_since: comment.and_then(|it| it.parse().ok()) }
-}
-
-/// Appends `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment to each config file.
-///
-/// By comparing this UID with the current pod's, the operator can tell whether the pod was recreated after the file was
-/// written. It cannot ask the member, which serves no requests at that stage of the recovery.
-#[must_use]
-pub(crate) fn with_pre_recovery_pod_uid(
-    mut files: BTreeMap<String, String>,
-    pod_uid: &str,
-) -> BTreeMap<String, String> {
-    for file in files.values_mut() {
-        *file += &format!("{PREVIOUS_POD_UID_COMMENT_PREFIX}: {pod_uid}\n");
-    }
-    files
 }
 
 /// Adds an invalid line to a member's config `file`, so that etcd exits at startup. This "fences" the member.
@@ -193,12 +180,6 @@ pub fn is_startup_blocked(file: &str) -> bool {
     file.lines().any(|line| line == CONFIG_LINE_TO_BLOCK_STARTUP)
 }
 
-/// Reads the UID of a member's previous pod from the comment that [`with_pre_recovery_pod_uid`] adds to a config file.
-#[must_use]
-pub(crate) fn previous_pod_uid_in_config(file: &str) -> Option<&str> {
-    setting_value(file, PREVIOUS_POD_UID_COMMENT_PREFIX)
-}
-
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
 pub(crate) fn with_existing_as_cluster_state(file: &str) -> String {
@@ -218,12 +199,7 @@ pub(crate) fn config_with_desired_settings(
     let state = [CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE]
         .into_iter()
         .find(|state| file.lines().any(|line| line == *state))?;
-    let rendered =
-        MemberConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
-    Some(match previous_pod_uid_in_config(file) {
-        Some(pod) => format!("{rendered}{PREVIOUS_POD_UID_COMMENT_PREFIX}: {pod}\n"),
-        None => rendered,
-    })
+    Some(MemberConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state))
 }
 
 /// The keys of etcd's configuration file that identify a member and its initial cluster, as opposed to tuning etcd.
@@ -264,10 +240,9 @@ fn config_file_with_live_settings(
 ) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
-        [FORCE_NEW_CLUSTER_LINE, CONFIG_LINE_TO_BLOCK_STARTUP].contains(&line)
-            || line == RECOVERY_ON_HOLD_LINE
+        [RECOVERY_ON_HOLD_LINE, CONFIG_LINE_TO_BLOCK_STARTUP].contains(&line)
+            || forces_new_cluster(line)
             || line.starts_with(WAL_COMMIT_COMMENT_PREFIX)
-            || line.starts_with(PREVIOUS_POD_UID_COMMENT_PREFIX)
     };
     let lines = live_file.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {
@@ -297,9 +272,10 @@ pub fn is_config_for_existing_cluster(file: &str) -> bool {
     file.lines().any(|line| line == CLUSTER_STATE_EXISTING_LINE)
 }
 
+/// Whether `file` has `force-new-cluster`, for etcd or for the init container of a quorum recovery.
 #[must_use]
 pub fn forces_new_cluster(file: &str) -> bool {
-    file.lines().any(|line| line == FORCE_NEW_CLUSTER_LINE)
+    file.lines().any(|line| line.trim_start_matches("# ") == FORCE_NEW_CLUSTER_LINE)
 }
 
 /// Reads the member ID from the text of an etcd config file, where the ID is the last part of the `data-dir` path.

@@ -8,6 +8,7 @@ mod archiver;
 mod branches;
 mod busy;
 mod damaged;
+mod forced_cluster;
 mod log_replay;
 mod member;
 mod point_in_time;

@@ -80,6 +80,16 @@ pub(crate) fn loopback_url(port: u16) -> String {
 impl EtcdProcess {
     /// Starts etcd on an existing or empty data directory and waits until it serves requests.
     pub(crate) async fn start(release: &EtcdBinaries, data: &Path, port: u16, peer: u16) -> Self {
+        Self::start_with(release, data, (port, peer), &[]).await
+    }
+
+    /// Like [`Self::start`], with `flags` that add to the usual ones or replace them.
+    pub(crate) async fn start_with(
+        release: &EtcdBinaries,
+        data: &Path,
+        (port, peer): (u16, u16),
+        flags: &[&str],
+    ) -> Self {
         let cluster = format!("default={}", loopback_url(peer));
         let mut command = Command::new(&release.etcd);
         command.arg("--data-dir").arg(data);
@@ -90,7 +100,7 @@ impl EtcdProcess {
             &loopback_url(port),
         ]);
         command.args(["--listen-peer-urls", &loopback_url(peer), "--initial-cluster", &cluster]);
-        command.args(["--initial-advertise-peer-urls", &loopback_url(peer)]);
+        command.args(["--initial-advertise-peer-urls", &loopback_url(peer)]).args(flags);
         let process = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let member = Self { process: process.expect("etcd starts"), port };
         member.client(None).await;

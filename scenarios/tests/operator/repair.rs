@@ -413,7 +413,7 @@ fn an_operator_that_dies_anywhere_in_a_recovery_brings_it_to_its_end() {
             sleep(Duration::from_millis(millis)).await;
             stage.operator.kill(simulator::net::HostKillMode::Process);
             sleep(Duration::from_secs(3)).await;
-            stage.operator.restart(operator::Options::default());
+            stage.operator.restart(simulator::world::operator_options());
             stage.until_settled(3).await;
             assert_eq!(stage.status().await["recoveries"], json!(1));
             assert_eq!(stage.get(2, "kept").await.as_deref(), Some("yes"));

@@ -21,6 +21,9 @@ use crate::{
 /// How long quorum must be lost before an approval takes effect, because unresponsive members may come back.
 const MIN_QUORUM_LOSS_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
+/// Appended to the approval of a running recovery, lets it continue without committing the survivor's log.
+pub(super) const SKIP_WAL_COMMIT_SUFFIX: &str = "/anyway";
+
 /// Whether any member's configuration file has `force-new-cluster`. While this is true, only the quorum recovery may
 /// restart pods, because etcd must start with that flag exactly once.
 pub(in crate::plan) fn is_force_new_cluster_set(observed: &Observed) -> bool {
@@ -61,8 +64,13 @@ pub(crate) fn is_recovery_approval_expired(
         None if is_recovery_offer_outdated(desired, observed, now) => return true,
         None => is_new_outage(observed),
     };
-    over && desired.recovery_token.is_some()
-        && desired.recovery_token == next_recovery_approval_value(&observed.status)
+    over && is_approval_unspent(desired, observed)
+}
+
+/// Whether the annotation has the value for the next recovery, which may be running.
+pub(super) fn is_approval_unspent(desired: &Desired, observed: &Observed) -> bool {
+    let given = desired.recovery_token.as_ref().zip(next_recovery_approval_value(&observed.status));
+    given.is_some_and(|(given, next)| given.trim_end_matches(SKIP_WAL_COMMIT_SUFFIX) == next)
 }
 
 /// Whether the current outage is a later one than the outage that the status records. True if a member's commit index

@@ -49,8 +49,8 @@ pub struct Survivor {
     pub index: u64,
 }
 
-/// A learner's copy of the data. The copy can be the source of a restore. It cannot be used for a quorum recovery,
-/// because a learner that starts with `force-new-cluster` panics with "removed all voters".
+/// A learner's copy of the data. The copy can be the source of a restore. A quorum recovery from it is not offered,
+/// because without the init container, `force-new-cluster` makes a learner panic with "removed all voters".
 pub(in crate::plan) struct LearnerDataCopy {
     pub(in crate::plan) ordinal: u32,
     pub(in crate::plan) id: u64,

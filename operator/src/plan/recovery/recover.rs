@@ -1,14 +1,14 @@
 //! Recovers from permanent quorum loss by restarting one survivor with `force-new-cluster`, on the user's approval.
 //!
-//! Invariants: nothing happens without a valid approval (see `approval.rs`). `force-new-cluster` is used exactly once,
+//! Invariants: nothing happens without a valid approval (see `approval.rs`). `force-new-cluster` is applied exactly once,
 //! because a later start with it would remove healthy members. While it runs with the flag, the survivor has a special
 //! recovery name, and no member is added as long as etcd's member list shows that name, unless the survivor itself has
 //! to be replaced. The other members' volumes are retained first: they may hold writes that the survivor lacks.
 //!
 //! Each stage is derived from the observed state:
 //! 1. No quorum, a survivor and a valid approval: the configuration lists only the survivor, with `force-new-cluster`.
-//! 2. That configuration exists and the survivor is not the leader: its pod is restarted, and commits its log first
-//!    (`wal_commit.rs`).
+//! 2. That configuration exists and the survivor is not the leader: its pod is restarted, and an init container applies
+//!    the flag to its log (`wal_commit.rs`).
 //! 3. The survivor is the only member, under its recovery name: the status counts the recovery, then the flag is
 //!    removed and the pod is restarted.
 //! 4. The survivor is the only member, under its normal name: the cluster scales up as usual.
@@ -22,10 +22,9 @@ use super::{
         RecoveryAdvice, advice_for_deleted_pvc, external_login_failure_advice, quorum_loss_advice,
     },
     approval::{
-        has_surviving_member_lost_its_data, is_force_new_cluster_set,
+        has_surviving_member_lost_its_data, is_approval_unspent, is_force_new_cluster_set,
         is_outage_long_enough_for_recovery, is_recovery_approval_expired,
-        next_recovery_approval_value, ordinal_and_id_forcing_new_cluster,
-        recovery_approval_value_to_offer,
+        ordinal_and_id_forcing_new_cluster, recovery_approval_value_to_offer,
     },
     wal_commit,
 };
@@ -41,6 +40,7 @@ use crate::{
             deleted_claim::{is_deleted_without_retaining_volume, would_pod_deletion_lose_data},
             external_members,
         },
+        names,
         outcome::PlannerRuleOutcome,
         pods::{
             displacing_pod::restart_pod_on_node_of_voter, fence, restart::action_to_restart_pod,
@@ -48,7 +48,7 @@ use crate::{
         },
         quorum_size,
     },
-    resources::member_config::{self, WalCommit, WalCommitStage},
+    resources::member_config::{self, WalCommitStage},
     validate::Desired,
 };
 
@@ -87,12 +87,7 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     let expected = recovery_approval_value_to_offer(&observed.status, is_expired);
     let is_given = desired.recovery_token == expected && !is_expired;
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
-        let (ordinal, id) = (survivor.ordinal, survivor.id);
-        let unserved = observed.status_response_by_member_id(id).is_none();
-        let pod = observed.pods.get(&ordinal).filter(|_| unserved);
-        let earlier = pod.map(|pod| pod.uid.as_str());
-        let commit = wal_commit::next_progress(desired, observed, ordinal, now);
-        return plan_force_new_cluster(desired, observed, (ordinal, id), earlier, commit);
+        return plan_force_new_cluster(desired, observed, (survivor.ordinal, survivor.id), now);
     }
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
@@ -161,22 +156,18 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     let (ordinal, id) = ordinal_and_id_forcing_new_cluster(desired, observed)?;
     if has_surviving_member_lost_its_data(desired, observed, now) {
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
-        let is_unspent = desired.recovery_token == next_recovery_approval_value(&observed.status);
-        return is_unspent.then(|| {
+        return is_approval_unspent(desired, observed).then(|| {
             let member = desired.identity.member_name(ordinal);
             let trouble = Some(observed.unresponsive_reason(ordinal));
             Plan::wait(Waiting::Recovering { member, trouble })
         });
     }
     let replicas = observed.stateful_set_replicas();
-    let earlier = survivor_pod_uid_before_recovery(observed);
-    let commit = wal_commit::next_progress(desired, observed, ordinal, now);
-    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), earlier, commit);
+    let stage = wal_commit::next_progress(desired, observed, ordinal, now).stage;
+    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), now);
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
-        .or_else(|| {
-            restart_with_force_new_cluster(observed, (ordinal, id), earlier, commit.stage, now)
-        })
+        .or_else(|| restart_with_force_new_cluster(observed, (ordinal, id), stage, now))
         .or_else(|| restart_pod_of_dropped_member(observed, ordinal))
         .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal, now));
     Some(plan)
@@ -187,36 +178,24 @@ fn plan_force_new_cluster(
     desired: &Desired,
     observed: &Observed,
     (ordinal, id): (u32, u64),
-    previous_pod_uid: Option<&str>,
-    commit: WalCommit,
+    now: Timestamp,
 ) -> Plan {
+    let commit = wal_commit::next_progress(desired, observed, ordinal, now);
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
     let file = member_config::config_file_with_force_new_cluster(desired, ordinal, id, recovery);
-    let file = member_config::with_wal_commit(file, commit);
-    let config = match previous_pod_uid {
-        Some(pod) => member_config::with_pre_recovery_pod_uid(file, pod),
-        None => file,
-    };
-    let obstacle = wal_commit::describe_obstacle(desired, observed, ordinal);
-    let (obstacle, step) = obstacle.filter(|_| commit.stage != WalCommitStage::Skipped).unzip();
-    let trouble = obstacle.or_else(|| observed.pods.get(&ordinal)?.not_running_reason.clone());
-    let (waiting, options) =
-        (Waiting::Recovering { member, trouble }, Vec::from_iter(step.flatten()));
-    Plan { config: Some(config), protected_voters: 1, options, ..Plan::wait(waiting) }
-}
-
-/// Returns the UID that the surviving member's pod had before the quorum recovery. The member's configuration file
-/// records that UID.
-fn survivor_pod_uid_before_recovery(observed: &Observed) -> Option<&str> {
-    let mut files = observed.config.iter().flat_map(BTreeMap::values);
-    files.find_map(|file| member_config::previous_pod_uid_in_config(file))
+    let config = member_config::with_wal_commit(file, commit);
+    let advice = wal_commit::advice_for_obstacle(desired, observed, ordinal, commit, now);
+    let trouble = advice.as_ref().map(|it| it.message.clone());
+    let trouble = trouble.or_else(|| observed.pods.get(&ordinal)?.not_running_reason.clone());
+    let RecoveryAdvice { approvals, options, .. } = advice.unwrap_or_default();
+    let plan = Plan::wait(Waiting::Recovering { member, trouble });
+    Plan { config: Some(config), protected_voters: 1, approvals, options, ..plan }
 }
 
 fn restart_with_force_new_cluster(
     observed: &Observed,
     (ordinal, id): (u32, u64),
-    previous_pod_uid: Option<&str>,
     stage: WalCommitStage,
     now: Timestamp,
 ) -> Option<Action> {
@@ -227,10 +206,7 @@ fn restart_with_force_new_cluster(
         _ if stage == WalCommitStage::OnHold => false,
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
-        (None, Some(ran)) => {
-            previous_pod_uid == Some(pod.uid.as_str())
-                || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
-        }
+        (None, Some(ran)) => pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT,
         // The configuration may need something that only the current pod template has, such as a mount.
         (None, None) => template::differs_from_stateful_set_template(observed, pod),
         (Some(_), None) => false,
@@ -249,15 +225,36 @@ fn restart_pod_of_dropped_member(observed: &Observed, survivor: u32) -> Option<A
     action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
 }
 
-/// Returns a reason to wait until the counter `status.recoveries` includes the quorum recovery in progress. Raising
-/// that counter uses up the user's approval, so that the approval cannot start a second recovery.
-pub(in crate::plan) fn wait_reason_if_recovery_not_recorded(
+/// Returns the plan for a cluster with quorum whose status does not count the quorum recovery in progress. The
+/// configuration must stay as it is.
+///
+/// If the survivor has the quorum, the plan waits until `status.recoveries` has risen, which uses up the approval.
+pub(in crate::plan) fn plan_for_unrecorded_recovery(
     cluster: &ClusterWithKnownMembers<'_>,
-) -> Option<Waiting> {
-    let (ordinal, _, recovery) = find_force_new_cluster_member(cluster)?;
-    let counted = cluster.observed.status.recoveries >= recovery;
+) -> Option<Plan> {
+    let Some((ordinal, _, recovery)) = find_force_new_cluster_member(cluster) else {
+        return Some(remove_survivor_of_overtaken_recovery(cluster)?.with_rule(names::RECOVER));
+    };
     let member = cluster.desired.identity.member_name(ordinal);
-    (!counted).then_some(Waiting::Recovering { member, trouble: None })
+    let is_counted = cluster.observed.status.recoveries >= recovery;
+    (!is_counted).then(|| Plan::wait(Waiting::Recovering { member, trouble: None }))
+}
+
+/// If the other members regain quorum once the init container may have run, the survivor's log may have committed entries
+/// that are not in theirs. It must not start as one of them. Its volume is retained, as theirs are.
+fn remove_survivor_of_overtaken_recovery(cluster: &ClusterWithKnownMembers<'_>) -> Option<Plan> {
+    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
+    wal_commit::recorded_progress(observed).filter(|it| it.stage == WalCommitStage::Released)?;
+    let (ordinal, id) = ordinal_and_id_forcing_new_cluster(desired, observed)?;
+    cluster.gate.unhealthy_voters().find(|it| *it == id)?;
+    if let Err(refusal) = cluster.gate.check_removal(id) {
+        let step = format!("remove {}", desired.identity.member_name(ordinal));
+        return Some(Plan::wait(Waiting::QuorumAtRisk { step, refusal }));
+    }
+    let claim = observed.claims.get(&ordinal).filter(|it| it.bound && it.kept.is_none());
+    let removal = Action::RemoveMember { ordinal, id, why: RemovalReason::RecoveryOvertaken };
+    let action = Some(claim.map_or(removal, |it| retain_volume(ordinal, it)));
+    Some(Plan { action, ..Plan::default() })
 }
 
 /// Finds the member that was started with `force-new-cluster`. Returns `(ordinal, ID, sequence number of recovery)`.
@@ -314,8 +311,8 @@ pub(in crate::plan) fn finish_recovery(
 }
 
 /// Deletes the pod of a survivor that was replaced instead of restarted. A removed member exits, and the kubelet restarts
-/// its container at once. The kubelet cannot refresh the files of a pod whose PVC is gone, so etcd would apply
-/// `force-new-cluster` again and accept writes as a second cluster.
+/// its container at once. The kubelet cannot refresh the files of a pod whose PVC is gone, so after a recovery
+/// without the init container, etcd would apply `force-new-cluster` again and accept writes as a second cluster.
 fn delete_pod_of_removed_survivor(cluster: &ClusterWithKnownMembers<'_>) -> Option<Action> {
     let observed = cluster.observed;
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {

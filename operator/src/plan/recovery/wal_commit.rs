@@ -1,24 +1,31 @@
-//! Makes the survivor of a quorum recovery commit its whole write-ahead log (WAL) before `force-new-cluster` discards the
-//! uncommitted part. An init container does that, so only a pod in which it has yet to run may see the flag.
+//! Lets an init container force the new cluster in the survivor's write-ahead log (WAL). Unlike `force-new-cluster`, that
+//! keeps the uncommitted entries, and is not repeated when etcd restarts. Only a pod in which the container has yet to run
+//! may see the released configuration file.
 //!
-//! Invariants: the survivor's configuration file records the progress. An etcd release that can drop applied entries
-//! never starts with the flag without this step.
+//! Invariants: that file records the progress. The recovery falls back to the flag only if the user approves that, and
+//! never on an etcd release that can drop applied entries.
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::{
+    advice::RecoveryAdvice,
+    approval::{SKIP_WAL_COMMIT_SUFFIX, next_recovery_approval_value},
+};
 use crate::{
     agent::protocol::NO_AGENT_IMAGE_MESSAGE,
-    api::{NextStep, version::EtcdVersion},
+    api::{Need, NextStep, StepLoss, version::EtcdVersion},
+    cluster::identity::RECOVER_QUORUM_ANNOTATION,
     observe::{Observed, PodView, StatefulSetView, WalCommitProgress},
+    plan::Approval,
     resources::member_config::{self, WalCommit, WalCommitStage},
     validate::{Desired, version_from_image},
 };
 
-/// How long the step may fail before the recovery continues without it. The kubelet retries several times.
+/// How long the step may fail before the status offers to continue without it. The kubelet retries several times.
 const WAL_COMMIT_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// Returns the progress in the survivor's configuration file. `None` if the recovery has not started.
-fn recorded_progress(observed: &Observed) -> Option<WalCommit> {
+pub(super) fn recorded_progress(observed: &Observed) -> Option<WalCommit> {
     let mut files = observed.config.iter().flat_map(|it| it.values());
     let file = files.find(|it| member_config::forces_new_cluster(it))?;
     Some(member_config::wal_commit_in_config(file))
@@ -34,12 +41,12 @@ pub(super) fn next_progress(
     let recorded = recorded_progress(observed);
     let failing_since = obstacle(observed, survivor)
         .map(|_| recorded.and_then(|it| it.failing_since).unwrap_or(now));
-    let is_hopeless = observed.lacks_agent_image
-        || failing_since.is_some_and(|it| now.duration_since(it) >= WAL_COMMIT_TIMEOUT);
-    let may_skip = unsafe_version(desired, observed, survivor).is_none();
+    let is_approved = failing_since.is_some()
+        && approval_to_skip(observed).is_some_and(|it| desired.recovery_token == Some(it.value));
+    let may_skip = can_skip_safely(desired, observed, survivor);
     let pod = observed.pods.get(&survivor).filter(|it| !it.terminating);
     let stage = match recorded.map(|it| it.stage) {
-        _ if is_hopeless && may_skip => Skipped,
+        _ if is_approved && may_skip => Skipped,
         Some(Skipped) if may_skip => Skipped,
         Some(Released) => Released,
         Some(OnHold) if pod.is_some_and(will_commit_wal) => Released,
@@ -57,11 +64,16 @@ fn has_forced_start_bug(version: &EtcdVersion) -> bool {
     version.version_fixing_forced_start().is_some()
 }
 
-/// Returns the version that the survivor's pod or its successor runs, if that must not skip the step.
-fn unsafe_version(desired: &Desired, observed: &Observed, survivor: u32) -> Option<EtcdVersion> {
+fn approval_to_skip(observed: &Observed) -> Option<Approval> {
+    let value = next_recovery_approval_value(&observed.status)? + SKIP_WAL_COMMIT_SUFFIX;
+    Some(Approval { annotation: RECOVER_QUORUM_ANNOTATION, value })
+}
+
+/// Whether the survivor's pod and its successor run a version on which the flag keeps the members' data equal.
+fn can_skip_safely(desired: &Desired, observed: &Observed, survivor: u32) -> bool {
     let of_pod = observed.pods.get(&survivor).and_then(|it| version_from_image(it.image.as_ref()?));
     let of_template = observed.stateful_set.as_ref().and_then(template_version);
-    [of_pod, of_template, Some(desired.version)].into_iter().flatten().find(has_forced_start_bug)
+    ![of_pod, of_template, Some(desired.version)].iter().flatten().any(has_forced_start_bug)
 }
 
 fn template_version(set: &StatefulSetView) -> Option<EtcdVersion> {
@@ -113,25 +125,40 @@ fn obstacle(observed: &Observed, survivor: u32) -> Option<&str> {
     }
 }
 
-/// Describes why the WAL cannot be committed, with the step that lets the recovery continue if it will not by itself.
-pub(super) fn describe_obstacle(
+/// Describes why the WAL cannot be committed, and how the user can let the recovery continue.
+pub(super) fn advice_for_obstacle(
     desired: &Desired,
     observed: &Observed,
     survivor: u32,
-) -> Option<(String, Option<NextStep>)> {
-    let why = obstacle(observed, survivor)?;
-    let sound = desired.version.first_sound_patch();
-    let must_wait = has_forced_start_bug(&desired.version);
-    let outlook = match must_wait {
-        true => format!(
-            "Without that step, etcd {} can leave the members with different data. Remove the \
-             cause, or set spec.version to {sound}",
-            desired.version
-        ),
-        false => {
-            "The recovery will continue without that step, and may lose the last writes".into()
-        }
-    };
-    let message = format!("the member's write-ahead log cannot be committed ({why}). {outlook}");
-    Some((message, must_wait.then(|| NextStep::to_run(sound))))
+    progress: WalCommit,
+    now: Timestamp,
+) -> Option<RecoveryAdvice> {
+    let why = obstacle(observed, survivor).filter(|_| progress.stage != WalCommitStage::Skipped)?;
+    let message = format!("the member's write-ahead log cannot be committed ({why})");
+    let is_overdue = now.duration_since(progress.failing_since?) >= WAL_COMMIT_TIMEOUT;
+    let may_skip = is_overdue && can_skip_safely(desired, observed, survivor);
+    let (version, sound) = (desired.version, desired.version.first_sound_patch());
+    Some(match approval_to_skip(observed).filter(|_| may_skip) {
+        Some(skip) => RecoveryAdvice {
+            message: format!(
+                "{message}. Remove the cause. Otherwise, the last writes that the member has \
+                 stored may be lost. To accept that, run {}",
+                skip.kubectl_command(&desired.identity)
+            ),
+            options: vec![
+                NextStep::harmless("let the init container run", Need::Diagnosis.action()),
+                NextStep::new("recover without it", StepLoss::RecentWrites, [skip.action()]),
+            ],
+            approvals: vec![skip],
+        },
+        None if has_forced_start_bug(&version) => RecoveryAdvice {
+            message: format!(
+                "{message}. Without that step, etcd {version} can leave the members with different \
+                 data. Remove the cause, or set spec.version to {sound}"
+            ),
+            options: vec![NextStep::to_run(sound)],
+            approvals: Vec::new(),
+        },
+        None => RecoveryAdvice { message, ..RecoveryAdvice::default() },
+    })
 }
