@@ -369,11 +369,12 @@ fn plan_exchange_of_held_back_member(
     now: Timestamp,
     why: &str,
 ) -> Option<Plan> {
-    let restoring = Some(bootstrap::held_back::exchange_held_back_member(desired, observed, now)?);
+    let Plan { restoring, action, .. } =
+        bootstrap::held_back::exchange_held_back_member(desired, observed, now)?;
     let (why, trouble) = (why.to_owned(), describe_first_pod_problem(desired, observed));
     let waiting = Some(Waiting::MembershipUnknown { why, trouble, advice: None });
     let objects = recovery::recover::plan_objects_for_last_known_members(desired, observed);
-    Some(Plan { restoring, waiting, ..objects }.with_rule(names::RECOVER))
+    Some(Plan { restoring, action, waiting, ..objects }.with_rule(names::RECOVER))
 }
 
 fn plan_for_known_membership(

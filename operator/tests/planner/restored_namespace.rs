@@ -1,7 +1,8 @@
 //! A namespace that a backup tool has restored comes back after one approval.
 
+use jiff::SignedDuration;
 use operator::{
-    observe::{Observed, PodView},
+    observe::{Observed, PodView, VolumeReachability},
     plan::{Action, DataLossEvidence, RemovalReason, RestoreStep, Waiting, audit::audit, plan},
     validate::Desired,
 };
@@ -118,4 +119,73 @@ fn a_held_back_member_never_starts_and_is_removed_only_with_quorum() {
     assert!(matches!(plan_for(quorum, None), Some(Action::KeepVolume { ordinal: 2, .. })));
     assert_eq!(plan_for(quorum, kept), Some(removal));
     assert_eq!(plan_for("membership unknown\n demo-0 voter\n demo-1 voter down", None), None);
+}
+
+#[test]
+fn a_copy_whose_volume_is_gone_is_the_one_that_is_held_back() {
+    let (desired, mut observed) = adopting(3, "rrr");
+    observed.unadopted_claims.get_mut(&0).expect("a PVC").home = VolumeReachability::Gone;
+    assert_eq!(held_back((desired, observed)), [0]);
+}
+
+/// Returns five adopted members without quorum. The container of member 1 keeps crashing, and 3 and 4 are held back.
+fn with_crashing_member() -> (Desired, Observed) {
+    let (desired, mut observed) = read(
+        "want 5 on 3.5.21 bootstrapped
+         membership unknown
+         demo-0 voter down old
+         demo-1 voter down old crashes 4
+         demo-2 voter down old
+         demo-3 voter down old crashes 4
+         demo-4 voter down old crashes 4",
+    );
+    for ordinal in [3, 4] {
+        hold_back(&mut observed, ordinal, true);
+        exit_without_file(&mut observed, ordinal);
+    }
+    (desired, observed)
+}
+
+fn hold_back(observed: &mut Observed, ordinal: u32, is_held: bool) {
+    let claim = observed.claims.get_mut(&ordinal).expect("a PVC");
+    claim.held_back_member = is_held.then_some(0x10 + u64::from(ordinal));
+}
+
+fn exit_without_file(observed: &mut Observed, ordinal: u32) {
+    let exit = observed.pods.get_mut(&ordinal).and_then(|it| it.last_exit.as_mut());
+    exit.expect("an exit").message = r#"failed to verify flags","error":"open /x.yaml"#.into();
+}
+
+#[test]
+fn a_held_back_copy_takes_the_place_of_a_member_that_keeps_crashing() {
+    let (desired, mut observed) = with_crashing_member();
+    let next = |observed: &Observed| {
+        let plan = plan(&desired, observed, NOW);
+        assert_eq!(audit(&desired, observed, &plan), []);
+        (plan.restoring, plan.action)
+    };
+    let exchange = |ordinal, member: Option<&str>| {
+        Some(RestoreStep::HoldBack { ordinal, claim: "u".into(), member: member.map(Into::into) })
+    };
+    assert_eq!(next(&observed).0, exchange(1, Some("11")));
+
+    hold_back(&mut observed, 1, true);
+    let (step, action) = next(&observed);
+    assert_eq!(step, None, "member 1 still has its file, so more than a quorum could run");
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
+
+    observed.pods.get_mut(&1).expect("a pod").created = Some(NOW - SignedDuration::from_secs(9));
+    exit_without_file(&mut observed, 1);
+    assert_eq!(next(&observed).0, exchange(3, None));
+
+    hold_back(&mut observed, 3, false);
+    assert_eq!(next(&observed).0, None, "member 3 has not had its file yet");
+}
+
+#[test]
+fn a_crashing_member_is_not_held_back_once_a_quorum_has_served() {
+    let (desired, mut observed) = with_crashing_member();
+    let (_, served) = read("want 1 on 3.5.21 bootstrapped\n demo-0 voter alone");
+    observed.reports.extend(served.reports);
+    assert_eq!(plan(&desired, &observed, NOW).restoring, None);
 }

@@ -16,7 +16,7 @@ use crate::{
     },
     cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     observe::{ClaimView, Observed, claims_of_last_members, parse_member_id},
-    plan::{Plan, RestoreStep, Waiting, quorum_size},
+    plan::{Plan, RestoreStep, Waiting, quorum_size, recovery::ranking::sort_best_copy_first},
     resources::{member_annotation::PvcMemberAnnotation, member_config},
     validate::Desired,
 };
@@ -56,14 +56,16 @@ pub(in crate::plan) fn plan_volume_adoption(
 fn member_to_hold_back(desired: &Desired, observed: &Observed, next: u32) -> Option<String> {
     let mut claims = observed.claims.clone();
     claims.extend(observed.unadopted_claims.clone());
-    let members = claims_of_last_members(&claims);
-    let (_, claim, data) = members.iter().find(|(ordinal, ..)| *ordinal == next)?;
-    let starting = members.iter().filter(|(ordinal, claim, data)| {
-        let is_decided = observed.claims.contains_key(ordinal) || data.claim == claim.uid;
-        is_decided && claim.held_back_member != parse_member_id(&data.member)
-    });
+    let mut members = claims_of_last_members(&claims);
     // PVCs can be missing.
     let voters = members.len().max(usize::try_from(desired.size).unwrap_or(usize::MAX));
+    sort_best_copy_first(desired, observed, &mut members, |(ordinal, ..)| *ordinal);
+    let rank = members.iter().position(|(ordinal, ..)| *ordinal == next)?;
+    let starting = members.iter().enumerate().filter(|(at, (ordinal, claim, data))| {
+        let has_precedence = *at < rank || observed.claims.contains_key(ordinal);
+        has_precedence && claim.held_back_member != parse_member_id(&data.member)
+    });
+    let (_, claim, data) = members[rank];
     (data.claim != claim.uid && starting.count() >= quorum_size(voters))
         .then(|| data.member.clone())
 }

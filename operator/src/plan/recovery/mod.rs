@@ -3,6 +3,7 @@
 pub(super) mod advice;
 pub(super) mod approval;
 pub(super) mod quorum_loss;
+pub(super) mod ranking;
 pub(super) mod recover;
 pub(super) mod stored_revisions;
 pub(super) mod wal_commit;

@@ -3,18 +3,15 @@
 //! Invariants: a survivor is any voter that runs with its data, whether or not it serves clients, unless it responds as
 //! a learner.
 
-use std::{cmp::Reverse, fmt};
+use std::fmt;
 
 use jiff::Timestamp;
 
+use super::ranking::sort_best_copy_first;
 use crate::{
     api::{EtcdClusterStatus, MemberStatus, REASON_RESUMING, REASON_STOPPED},
     observe::{Observed, parse_member_id},
-    plan::{
-        DataLossEvidence,
-        membership::{data_loss, deleted_claim},
-        quorum_size,
-    },
+    plan::{DataLossEvidence, membership::data_loss, quorum_size},
     validate::Desired,
 };
 
@@ -81,7 +78,9 @@ impl LearnerDataCopy {
             (has_received_data && data_loss::detect_data_loss(observed, ordinal, id, now).is_none())
                 .then_some(Self { ordinal, id, revision })
         });
-        copies.max_by_key(|it| (it.revision, Reverse(it.ordinal)))
+        let mut copies: Vec<_> = copies.collect();
+        sort_best_copy_first(desired, observed, &mut copies, |it| it.ordinal);
+        copies.into_iter().next()
     }
 }
 
@@ -103,17 +102,7 @@ impl QuorumLoss {
             loss.voters += 1;
             loss.classify_and_record_voter(desired, observed, member, now);
         }
-        // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
-        // term.
-        let revision = |it: &Survivor| observed.revision_from_metrics(it.ordinal);
-        // One failed metrics request must not rank a member last.
-        let are_all_known = loss.survivors.iter().all(|it| revision(it).is_some());
-        let revision = |it: &Survivor| revision(it).filter(|_| are_all_known);
-        let is_pinned = |it: &Survivor| {
-            deleted_claim::would_pod_deletion_lose_data(desired, observed, it.ordinal)
-        };
-        let survivors = &mut loss.survivors;
-        survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), is_pinned(it), it.ordinal));
+        sort_best_copy_first(desired, observed, &mut loss.survivors, |it| it.ordinal);
         loss
     }
 

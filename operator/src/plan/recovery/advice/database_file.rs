@@ -8,7 +8,7 @@ use crate::{
     api::Need,
     cluster::identity::{ClusterIdentity, DATA_MOUNT, data_dir},
     observe::{Observed, parse_member_id},
-    plan::recovery::quorum_loss::LearnerDataCopy,
+    plan::recovery::{quorum_loss::LearnerDataCopy, ranking::sort_best_copy_first},
     validate::Desired,
 };
 
@@ -36,24 +36,26 @@ pub(super) fn option_to_restore_from_learner(
 /// Returns an option if a former member's PVC may hold the last copy of the data. For example, a quorum recovery leaves
 /// such PVCs behind.
 pub(super) fn option_to_restore_from_former_member(
-    identity: &ClusterIdentity,
+    desired: &Desired,
     observed: &Observed,
 ) -> Option<RecoveryOption> {
-    observed.claims.iter().find_map(|(&ordinal, claim)| {
+    let former = observed.claims.iter().filter_map(|(&ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
         let id = parse_member_id(&data.member)?;
         let is_former = observed.status.cluster_id.as_ref() == Some(&data.cluster)
             && observed.member_status_by_id(id).is_none();
-        is_former.then(|| {
-            RecoveryOption::new(
-                format!("use the PVC of the former member {}", identity.member_name(ordinal)),
-                "it may hold newer data than any backup, but lacks the writes since that member \
-                 left",
-                database_restore_steps(identity, ordinal, id),
-            )
-            .with_actions([Need::RestoredCopy.action_for(identity.member_name(ordinal))])
-        })
-    })
+        is_former.then_some((ordinal, id))
+    });
+    let mut former: Vec<_> = former.collect();
+    sort_best_copy_first(desired, observed, &mut former, |it| it.0);
+    let &(ordinal, id) = former.first()?;
+    let member = desired.identity.member_name(ordinal);
+    let option = RecoveryOption::new(
+        format!("use the PVC of the former member {member}"),
+        "it may hold newer data than any backup, but lacks the writes since that member left",
+        database_restore_steps(&desired.identity, ordinal, id),
+    );
+    Some(option.with_actions([Need::RestoredCopy.action_for(member)]))
 }
 
 /// Returns an option if an external member, even a removed one, may hold the last copy of the data. The operator cannot

@@ -50,7 +50,7 @@ pub(super) fn advice_for_total_loss(
     };
     let Some(learner) = learner else {
         let is_unused = has_no_member_ever_responded(observed);
-        let former = option_to_restore_from_former_member(identity, observed)
+        let former = option_to_restore_from_former_member(desired, observed)
             .or_else(|| option_to_restore_from_external_member(desired, observed));
         let has_restore_failed =
             observed.status.restore.as_ref().is_some_and(|it| it.phase != RestorePhase::Completed);
