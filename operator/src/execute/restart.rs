@@ -42,14 +42,7 @@ impl Executor<'_> {
     ) -> ExecutionStepResult {
         if reason == RestartReason::NodeUnreachable {
             let name = self.desired.identity.member_name(ordinal);
-            return match force_delete(&self.namespaced_api::<Pod>(), &name, seen.uid.to_owned())
-                .await
-            {
-                Err(kube::Error::Api(it)) if [404, 409].contains(&it.code) => {
-                    Ok(Err(ActionDeferralReason::Stale("the pod")))
-                }
-                done => done.map(Ok).map_err(|it| new_write_error("delete", "Pod", name, it)),
-            };
+            return self.force_delete_pod(&name, seen.uid).await;
         }
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
         let members = observed.membership.members();
@@ -63,6 +56,17 @@ impl Executor<'_> {
         }
         let name = self.desired.identity.member_name(ordinal);
         self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
+    }
+
+    pub(super) async fn force_delete_pod(&self, name: &str, uid: &str) -> ExecutionStepResult {
+        match force_delete(&self.namespaced_api::<Pod>(), name, uid.to_owned()).await {
+            Err(kube::Error::Api(it)) if [404, 409].contains(&it.code) => {
+                Ok(Err(ActionDeferralReason::Stale("the pod")))
+            }
+            done => {
+                done.map(Ok).map_err(|it| new_write_error("delete", "Pod", name.to_owned(), it))
+            }
+        }
     }
 
     /// Checks with a dry run that Kubernetes would accept the pod that replaces member `ordinal`'s current pod. Skips

@@ -27,6 +27,7 @@ mod queries;
 mod repeated_recovery;
 mod restart_marks;
 mod restart_room;
+mod restore_placement;
 mod retained_claims;
 mod scheduling;
 mod seeds;
@@ -109,6 +110,7 @@ pub(crate) use queries::advice_for_unbound_pvc;
 pub use restart_marks::RestartMarks;
 pub use restart_room::RestartRoom;
 pub(crate) use restart_room::RestartRoomQuery;
+pub(crate) use restore_placement::why_restore_pod_has_no_node;
 pub(crate) use retained_claims::claims_of_last_members;
 pub use seeds::DataDirSeedPodView;
 pub use unowned::{DeletedClusterWithRetainedPvcs, UnownedObject};
@@ -189,6 +191,8 @@ pub struct Observed {
     pub restore: Option<RestoreView>,
     /// Whether no node can mount both the volume of member 0 and the volume with the backup to restore in place.
     pub is_backup_volume_elsewhere: bool,
+    /// Why the restore pod could not run if the members were stopped for an in-place restore.
+    pub restore_pod_obstacle: Option<String>,
     /// Whether the operator may not retain PersistentVolumes, or no provisioner replaces them. Only observed while a
     /// member is down.
     pub are_volumes_managed_by_hand: bool,

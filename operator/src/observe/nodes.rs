@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::{Node, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Node, NodeSelectorTerm, PodSpec, ResourceRequirements};
 use kube::{
     Api, Client, ResourceExt,
     api::ListParams,
     core::{Expression, Selector},
 };
 
-use super::scheduling::{SCHEDULED_RESOURCES, allocatable, allows_node, is_node_open};
+use super::scheduling::{SCHEDULED_RESOURCES, allocatable, allows_node, is_node_open, suits_pod};
 use crate::{
     api::PodTemplate,
     k8s::quantity::{effective_request, to_thousandths},
@@ -17,8 +17,8 @@ use crate::{
 };
 
 /// A Node lists all of its images, so thousands would exceed the operator's memory limit.
-pub(super) const NODES_PER_PAGE: u32 = 50;
-pub(super) const MAX_PAGES: usize = 10;
+const NODES_PER_PAGE: u32 = 50;
+const MAX_PAGES: usize = 10;
 
 /// Returns the node's zone, or `None` if it has none, no longer exists or may not be read.
 pub(crate) async fn read_zone_of_node(kube: &Client, name: &str) -> kube::Result<Option<String>> {
@@ -27,6 +27,27 @@ pub(crate) async fn read_zone_of_node(kube: &Client, name: &str) -> kube::Result
         Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Returns the nodes that [suit](suits_pod) the pod and its volumes, or `None` if there may be more than `limit`.
+pub(super) async fn list_suitable_nodes(
+    kube: &Client,
+    pod: &PodSpec,
+    volumes: &[Vec<NodeSelectorTerm>],
+    limit: usize,
+) -> kube::Result<Option<Vec<Node>>> {
+    let selector = pod.node_selector.clone().unwrap_or_default().into_iter().collect();
+    let mut page = ListParams::default().labels_from(&selector).limit(NODES_PER_PAGE);
+    let mut found = Vec::new();
+    for _ in 0..MAX_PAGES {
+        let nodes = Api::<Node>::all(kube.clone()).list(&page).await?;
+        found.extend(nodes.items.into_iter().filter(|it| suits_pod(it, pod, volumes)));
+        page.continue_token = nodes.metadata.continue_.filter(|it| !it.is_empty());
+        if found.len() > limit || page.continue_token.is_none() {
+            return Ok((found.len() <= limit).then_some(found));
+        }
+    }
+    Ok(None)
 }
 
 /// A search for nodes that could run a member, outside the `occupied` zones or nodes.

@@ -11,11 +11,9 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 use super::{
     Observed,
     admission::{admitted_pod_spec, pod_spec_in_template},
-    nodes::{MAX_PAGES, NODES_PER_PAGE},
-    scheduling::{
-        SCHEDULED_RESOURCES, fits_beside, is_node_open, repelled_pods, selects_node, total_request,
-    },
-    volume_topology::{node_affinity_terms, term_matches_node},
+    nodes::list_suitable_nodes,
+    scheduling::{SCHEDULED_RESOURCES, fits_beside, repelled_pods, selects_node, total_request},
+    volume_topology::node_affinity_terms,
 };
 use crate::cluster::desired::Desired;
 
@@ -87,31 +85,16 @@ impl RestartRoomQuery<'_> {
     }
 
     async fn fits_on_another_node(&self, next: &PodSpec, own: &Node) -> kube::Result<bool> {
-        let terms = self.volume_affinity().await?;
-        let is_suitable = |node: &&Node| {
-            node.metadata.name != own.metadata.name
-                && (terms.is_empty() || terms.iter().any(|it| term_matches_node(it, *node)))
-                && is_node_open(node)
-                && selects_node(next, node)
-                && fits_beside(next, &self.desired.identity.namespace, node, &[])
-        };
-        let selector = next.node_selector.clone().unwrap_or_default().into_iter().collect();
-        let mut page = ListParams::default().labels_from(&selector).limit(NODES_PER_PAGE);
-        let mut tried = 0;
-        for _ in 0..MAX_PAGES {
-            let nodes = Api::<Node>::all(self.kube.clone()).list(&page).await?;
-            for node in nodes.items.iter().filter(is_suitable) {
-                tried += 1;
-                if tried > MAX_NODES_WITH_LISTED_PODS || self.fits_on(next, node).await? {
-                    return Ok(true);
-                }
-            }
-            page.continue_token = nodes.metadata.continue_.filter(|it| !it.is_empty());
-            if page.continue_token.is_none() {
-                return Ok(false);
+        let volumes = [self.volume_affinity().await?];
+        let nodes =
+            list_suitable_nodes(self.kube, next, &volumes, MAX_NODES_WITH_LISTED_PODS).await?;
+        let Some(nodes) = nodes else { return Ok(true) };
+        for node in nodes.iter().filter(|it| it.metadata.name != own.metadata.name) {
+            if self.fits_on(next, node).await? {
+                return Ok(true);
             }
         }
-        Ok(true)
+        Ok(false)
     }
 
     async fn volume_affinity(&self) -> kube::Result<Vec<NodeSelectorTerm>> {

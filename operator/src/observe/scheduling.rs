@@ -1,6 +1,8 @@
 //! The scheduler's filters, as far as the operator evaluates them itself.
 
-use k8s_openapi::api::core::v1::{Affinity, Node, Pod, PodSpec, Taint, Toleration};
+use k8s_openapi::api::core::v1::{
+    Affinity, Node, NodeSelectorTerm, Pod, PodSpec, Taint, Toleration,
+};
 use kube::{
     ResourceExt,
     core::{Selector, SelectorExt},
@@ -60,6 +62,17 @@ pub(super) fn selects_node(pod: &PodSpec, node: &Node) -> bool {
     let mut labels = pod.node_selector.iter().flatten();
     labels.all(|(key, value)| node.labels().get(key) == Some(value))
         && allows_node(pod.affinity.as_ref(), pod.tolerations.as_deref().unwrap_or_default(), node)
+}
+
+/// Whether the node would take the pod if it ran no other. `volumes` has the node affinity of each of the pod's volumes.
+pub(super) fn suits_pod(node: &Node, pod: &PodSpec, volumes: &[Vec<NodeSelectorTerm>]) -> bool {
+    let can_mount = |terms: &Vec<NodeSelectorTerm>| {
+        terms.is_empty() || terms.iter().any(|it| term_matches_node(it, node))
+    };
+    is_node_open(node)
+        && selects_node(pod, node)
+        && volumes.iter().all(can_mount)
+        && fits_beside(pod, "", node, &[])
 }
 
 /// Returns the node's allocatable amount of a resource, in thousandths.

@@ -553,3 +553,83 @@ fn the_version_that_restored_the_data_is_recorded_with_the_cluster_id() {
     observed.restore = None;
     assert_eq!(next_status(&observed).version.as_deref(), Some("3.6.17"));
 }
+
+#[test]
+fn a_scheduled_restore_pod_whose_pvc_is_gone_is_replaced() {
+    let step = |change: fn(&mut Observed)| {
+        let state = AgentState::Running { trouble: None };
+        let (desired, mut observed) =
+            cluster_with_restore("want 3 on 3.5.21\n claim 0", Some(state));
+        let pod = observed.restore.as_mut().and_then(|it| it.pod.as_mut()).expect("a pod");
+        (pod.node, pod.created) = (Some("node-1".into()), Some(NOW - SignedDuration::from_mins(2)));
+        change(&mut observed);
+        plan(&desired, &observed, NOW).restoring
+    };
+    let again = Some(RestoreStep::CleanUp { pod: "r".into() });
+    assert_eq!(step(|_| {}), None);
+    assert_eq!(step(|it| it.claims.clear()), again);
+    assert_eq!(step(|it| it.claims.values_mut().for_each(|it| it.bound = false)), again);
+}
+
+/// Returns the name of the pod that the plan force-deletes.
+fn force_deleted_pod(desired: &Desired, observed: &Observed) -> Option<String> {
+    match plan(desired, observed, NOW).restoring? {
+        RestoreStep::ForceDelete { name, .. } => Some(name),
+        _ => None,
+    }
+}
+
+fn strand_pods(observed: &mut Observed) {
+    let gone_by = Some(NOW - SignedDuration::from_mins(1));
+    for pod in observed.pods.values_mut() {
+        (pod.terminating, pod.gone_by, pod.node) = (true, gone_by, Some("dead".into()));
+    }
+    for pod in observed.restore.iter_mut().flat_map(|it| &mut it.pod) {
+        (pod.terminating, pod.gone_by, pod.node) = (true, gone_by, Some("dead".into()));
+    }
+}
+
+#[test]
+fn a_pod_on_a_dead_node_blocks_a_restore_only_while_its_pvc_exists() {
+    let stopped = format!("{THREE_VOTERS}\n membership unknown\n replicas 0");
+    let majority = with_in_place_restore(&stopped, PreRestoreBackupProgress::Done);
+    let mut first = majority.clone();
+    first.1.pods.retain(|ordinal, _| *ordinal == 0);
+    let running = Some(AgentState::Running { trouble: None });
+    for ((desired, mut observed), expected) in [
+        (first, Some("demo-0")),
+        (majority, None),
+        (with_restored_first_member("pod 0"), Some("demo-0")),
+        (cluster_with_restore("want 3 on 3.5.21\n claim 0", running), Some("demo-restore")),
+    ] {
+        strand_pods(&mut observed);
+        assert_eq!(force_deleted_pod(&desired, &observed), None, "the pod may still write");
+        observed.claims.remove(&0);
+        assert_eq!(force_deleted_pod(&desired, &observed).as_deref(), expected);
+    }
+}
+
+#[test]
+fn serving_members_keep_running_if_the_restore_pod_could_not_run() {
+    for (quorum, replicas) in [("", 3), ("membership unknown", 0)] {
+        let text = format!("{THREE_VOTERS}\n{quorum}");
+        let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackupProgress::Done);
+        observed.restore_pod_obstacle = Some("no node".into());
+        assert_eq!(plan(&desired, &observed, NOW).replicas, Some(replicas));
+    }
+}
+
+#[test]
+fn serving_members_keep_running_if_the_replayed_log_may_not_fit() {
+    for (backup, size, replicas) in
+        [("b", Some(1 << 20), 0), ("@latest", Some(1 << 20), 3), ("@latest", None, 3)]
+    {
+        let (desired, mut observed) =
+            with_in_place_restore(THREE_VOTERS, PreRestoreBackupProgress::Done);
+        observed.status.members[0].db_size = Some(500 << 20);
+        let view = observed.restore.as_mut().expect("a view");
+        let source = view.source.as_mut().expect("a source");
+        (source.backup, source.size) = (backup.into(), size);
+        assert_eq!(plan(&desired, &observed, NOW).replicas, Some(replicas), "{backup} {size:?}");
+    }
+}

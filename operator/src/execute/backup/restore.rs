@@ -8,21 +8,25 @@
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{
     ResourceExt,
-    api::{Patch, PatchParams},
+    api::{Patch, PatchParams, PostParams},
 };
+use serde_json::Value;
 
 use crate::{
     api::{EtcdCluster, restore_target::RESTORE_TARGET_PREFIX},
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
+    error::error_chain_to_string,
     execute::{
         ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
         create_agent_pod_if_absent, new_write_error,
     },
-    observe::{Observed, first_member_data_dir},
+    observe::{Observed, first_member_data_dir, why_restore_pod_has_no_node},
     plan::RestoreStep,
     resources::{
         FIELD_MANAGER,
-        backup::agent_pod::{restore_pod, restore_pod_name, with_pull_policy},
+        backup::agent_pod::{
+            pod_with_given_requests, restore_pod, restore_pod_name, with_pull_policy,
+        },
         stateful_set::{
             patch_to_adopt_claim, patch_to_hold_back_member, patch_to_mark_restore_completed,
             patch_to_mark_restore_discarded, patch_to_mark_restore_started,
@@ -83,6 +87,7 @@ impl Executor<'_> {
                 let name = restore_pod_name(&self.desired.identity);
                 self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
             }
+            RestoreStep::ForceDelete { name, pod } => self.force_delete_pod(name, pod).await,
         }
     }
 
@@ -129,6 +134,20 @@ impl Executor<'_> {
         if claimed.is_err() {
             return Ok(claimed);
         }
+        let pod = self.render_restore_pod(source, image, observed);
+        let name = restore_pod_name(&self.desired.identity);
+        let made =
+            create_agent_pod_if_absent(&self.namespaced_api(), pod, &self.desired.resources).await;
+        made.map_err(|source| new_write_error("create", "Pod", name, source))?;
+        Ok(Ok(()))
+    }
+
+    fn render_restore_pod(
+        &self,
+        source: &RestoreSource,
+        image: &str,
+        observed: &Observed,
+    ) -> Value {
         let now = self.backend.clock.now();
         let backed_up = observed.status.backup.as_ref().and_then(|it| it.revision);
         let source = RestoreSource {
@@ -137,12 +156,52 @@ impl Executor<'_> {
             ..source.clone()
         };
         let pod = restore_pod(self.desired, image, self.agent_variables, &source, now);
-        let pod = with_pull_policy(pod, self.agent_pull_policy);
-        let name = restore_pod_name(&self.desired.identity);
-        let made =
-            create_agent_pod_if_absent(&self.namespaced_api(), pod, &self.desired.resources).await;
-        made.map_err(|source| new_write_error("create", "Pod", name, source))?;
-        Ok(Ok(()))
+        with_pull_policy(pod, self.agent_pull_policy)
+    }
+
+    /// Returns why the pod of a requested in-place restore could not run if the members were stopped now. An operator that
+    /// may not read nodes and volumes checks only the pod's admission.
+    pub(crate) async fn why_restore_pod_could_not_run(
+        &self,
+        observed: &Observed,
+    ) -> Option<String> {
+        let source = observed.restore.as_ref()?.source.as_ref().ok();
+        let source =
+            source.filter(|it| it.replaces.is_some() && observed.stateful_set_replicas() > 0)?;
+        let pod = self.render_restore_pod(source, self.agent_image?, observed);
+        let fallback = pod_with_given_requests(&pod, &self.desired.resources);
+        let mut admitted = self.dry_run_restore_pod(pod).await;
+        if let Some(fallback) = fallback.filter(|_| admitted.is_err()) {
+            admitted = self.dry_run_restore_pod(fallback).await.or(admitted);
+        }
+        let describe = |what, error| Some(format!("{what}: {}", error_chain_to_string(&error)));
+        let spec = match admitted {
+            Ok(pod) => pod.spec?,
+            Err(error) => return describe("Kubernetes would not admit the restore pod", error),
+        };
+        let (kube, identity) = (&self.backend.kube, &self.desired.identity);
+        match why_restore_pod_has_no_node(kube, identity, spec, observed).await {
+            Ok(obstacle) => obstacle,
+            Err(kube::Error::Api(status)) if status.code == 403 => None,
+            Err(error) => describe("failed to look for a node for the restore pod", error),
+        }
+    }
+
+    /// Returns `pod` as admission would change it, for example by adding tolerations, or unchanged if that is unknown.
+    async fn dry_run_restore_pod(&self, pod: Value) -> kube::Result<Pod> {
+        // The members free their quota when they stop.
+        const INCONCLUSIVE_ERRORS: [&str; 2] = ["exceeded quota", "does not support dry run"];
+        let pod: Pod = serde_json::from_value(pod).map_err(kube::Error::SerdeError)?;
+        let params = PostParams { dry_run: true, ..PostParams::default() };
+        match self.namespaced_api::<Pod>().create(&params, &pod).await {
+            Err(kube::Error::Api(it))
+                if it.code == 409
+                    || INCONCLUSIVE_ERRORS.iter().any(|text| it.message.contains(text)) =>
+            {
+                Ok(pod)
+            }
+            answer => answer,
+        }
     }
 
     /// Fetches the EtcdCluster, and returns its `restore` annotation.

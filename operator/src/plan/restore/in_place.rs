@@ -1,7 +1,8 @@
 //! Plans an in-place restore, which stops the members and replaces their data with a backup (written by [`restore`]).
 //!
 //! Invariants:
-//! - No member stops until the backup is known to be usable and the current data is backed up.
+//! - No member stops until the backup is known to be usable and the current data is backed up. While they serve, none
+//!   stops if the restore pod would be rejected, or would find no node.
 //! - The old data stays on the volumes until the restored member serves. Until then, removing the `restore` annotation
 //!   restarts the old cluster. If the user chose not to back up the old data, that data stays on the volumes for good.
 //! - The restored cluster has new IDs, so old members cannot rejoin it.
@@ -56,7 +57,7 @@ pub(in crate::plan) fn plan_in_place_restore(
         return Some(reverted.or_else(lost).unwrap_or_else(start));
     }
     if let Some(waiting) = lost() {
-        return Some(waiting);
+        return Some(force_delete_first_pod(desired, observed, now).unwrap_or(waiting));
     }
     if let Membership::Known { cluster_id, .. } = &observed.membership
         && !observed.is_recorded_cluster_id(*cluster_id)
@@ -80,11 +81,8 @@ pub(in crate::plan) fn plan_in_place_restore(
         }
         return Some(stop_all_members(desired, observed));
     }
-    if let Some(problem) = describe_blocking_pod(desired, observed) {
-        let since = quorum_loss::unavailable_since(&observed.status);
-        let lasts = since.is_some_and(|since| now.duration_since(since) >= POD_STOP_TIMEOUT);
-        let blocked = restore::plan_for_restore_in_progress(None, Some(problem), lasts);
-        return Some(with_abort_hint(blocked));
+    if let Some(blocked) = plan_for_blocking_pod(desired, observed, now) {
+        return Some(blocked);
     }
     if source.unsaved
         && let Some(keep) = recover::retain_non_survivor_volumes(desired, observed, 0)
@@ -112,7 +110,7 @@ fn plan_restore_onto_first_volume(
         return Some(deletion);
     }
     Some(match (pod, is_restored) {
-        (Some(pod), true) => restore::delete_restore_pod(pod, now),
+        (Some(pod), true) => restore::delete_restore_pod(pod, observed, now),
         (Some(pod), false) => restore::plan_from_restore_pod_state(pod, observed, now),
         (None, true) => start_restored_member(desired, observed, now),
         (None, false) => {
@@ -235,7 +233,8 @@ fn why_restore_is_blocked(
              Remove those members first";
         return Some(why.to_owned());
     }
-    restore::why_backup_is_too_large(desired, observed, source).or_else(refused)
+    let obstacle = || observed.restore_pod_obstacle.clone().filter(|_| serves);
+    restore::why_backup_is_too_large(desired, observed, source).or_else(obstacle).or_else(refused)
 }
 
 fn why_deleted_pvc_blocks_restore(desired: &Desired, observed: &Observed) -> Option<String> {
@@ -330,16 +329,29 @@ pub(crate) fn unrecorded_cluster_id_after_restore(
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Returns a message that names the next pod that must be deleted before the restore can continue.
+/// Waits for the next pod that must be deleted before the restore can continue.
 ///
 /// Pod 0 always blocks the restore, because the restore needs its volume. Other terminating pods block it only while
 /// enough pods remain to form a quorum. After that they are ignored, because they may be stuck on a lost node.
-fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
+fn plan_for_blocking_pod(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum_size(voters.count());
     let mut pods = observed.pods.iter();
     let (ordinal, pod) = pods.find(|(ordinal, pod)| **ordinal == 0 || !few || !pod.terminating)?;
+    if few && let Some(deletion) = force_delete_first_pod(desired, observed, now) {
+        return Some(deletion);
+    }
     let name = desired.identity.member_name(*ordinal);
     let from = pod.node.as_ref().map(|node| format!(" from node {node}"));
-    Some(format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default()))
+    let problem = format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default());
+    let since = quorum_loss::unavailable_since(&observed.status);
+    let lasts = since.is_some_and(|since| now.duration_since(since) >= POD_STOP_TIMEOUT);
+    Some(with_abort_hint(restore::plan_for_restore_in_progress(None, Some(problem), lasts)))
+}
+
+/// Frees the name of pod 0, if that pod is stuck terminating and its PVC is gone.
+fn force_delete_first_pod(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
+    let pod = observed.pods.get(&0).filter(|it| restore::is_deletion_overdue(it.gone_by, now))?;
+    let name = desired.identity.member_name(0);
+    (!restore::has_first_volume(observed)).then(|| restore::force_delete_pod(name, &pod.uid))
 }

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     agent::protocol::{AgentOutcome, split_failure_text_and_restorable_revision},
-    api::{RestorePhase, legacy_messages},
+    api::{RestorePhase, legacy_messages, restore_target::RESTORE_TARGET_PREFIX},
     cluster::desired::RestoreSource,
     k8s::quantity,
     observe::{AgentPod, AgentState, ClaimView, DroppedMemberDataRetention, Observed},
@@ -43,6 +43,8 @@ pub enum RestoreStep {
     Accept { claim: String, backup: String },
     /// Delete a restore pod that has finished or is stuck.
     CleanUp { pod: String },
+    /// Delete a pod whose node does not confirm its deletion, and whose PVC is gone.
+    ForceDelete { name: String, pod: String },
 }
 
 /// How long a restore pod may take to start before the status reports a problem.
@@ -110,7 +112,7 @@ fn plan_to_replace_unusable_claim(
     });
     let deletion = Plan { action, ..plan_for_restore_in_progress(None, None, false) };
     let pod = observed.restore.as_ref()?.pod.as_ref();
-    Some(pod.map_or(deletion, |pod| delete_restore_pod(pod, now)))
+    Some(pod.map_or(deletion, |pod| delete_restore_pod(pod, observed, now)))
 }
 
 /// Records the ID of a cluster created from a backup, after the data is restored and before any member starts. Once the
@@ -171,11 +173,15 @@ pub(super) fn why_backup_is_too_large(
     // An in-place restore keeps the replaced data on the volume, along with the data from an earlier in-place restore
     // that had no backup. Leftover data that was backed up is deleted first.
     let earlier = observed.status.largest_database_bytes().filter(|_| source.replaces.is_some());
+    // Replaying the change log can grow a small backup to the size of the current database. A mere estimate must not
+    // block the repair of a cluster that is down.
+    let replays_log = source.backup.starts_with(RESTORE_TARGET_PREFIX);
+    let replayed = earlier.filter(|_| replays_log && observed.membership.is_quorum_confirmed());
     let made_room = claim.and_then(|it| it.replaces.as_ref());
     let is_left = made_room.is_some() && made_room != source.replaces.as_ref();
     let copies = 1 + i128::from(is_left && source.backed_up.is_none());
     let earlier = i128::from(earlier.unwrap_or_default()) * copies;
-    let needed = i128::from(source.size?) + earlier + WAL_DISK_SPACE_BYTES;
+    let needed = i128::from(source.size.max(replayed)?) + earlier + WAL_DISK_SPACE_BYTES;
     (quantity::parse_as_whole_units(has)? < needed).then(|| {
         let mebibytes = (needed + (1 << 20) - 1) >> 20;
         format!(
@@ -193,19 +199,22 @@ pub(super) fn plan_from_restore_pod_state(
     now: Timestamp,
 ) -> Plan {
     if pod.terminating {
-        return plan_for_stuck_terminating_pod(pod, now)
+        return plan_for_stuck_terminating_pod(pod, observed, now)
             .unwrap_or_else(|| plan_waiting_for_next_attempt(None, observed));
     }
     match &pod.state {
         AgentState::Running { trouble } => {
             let age = pod.created.map(|created| now.duration_since(created));
             let is_old = age.is_some_and(|age| age >= POD_START_TIMEOUT);
+            // Only a new attempt creates the PVC again, and only the scheduler has a new PVC provisioned.
+            let lacks_claim = match pod.node {
+                None => !observed.claims.contains_key(&0),
+                Some(_) => !has_first_volume(observed) && is_old,
+            };
             if trouble.is_none() && !is_old {
                 return plan_waiting_for_next_attempt(None, observed);
             }
             let lasts = trouble.is_some() && is_old;
-            // Only a new attempt creates the PVC again.
-            let lacks_claim = pod.node.is_none() && !observed.claims.contains_key(&0);
             let is_stuck = lacks_claim || lasts && age.is_some_and(|age| age >= STUCK_POD_TIMEOUT);
             let step = is_stuck.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
             plan_for_restore_in_progress(step, trouble.clone(), lasts)
@@ -218,7 +227,7 @@ pub(super) fn plan_from_restore_pod_state(
             let replaces = source.and_then(|source| source.replaces.as_ref());
             let unrecorded =
                 claim.filter(|claim| !is_backup_restored_onto_claim(claim, &backup, replaces));
-            let Some(claim) = unrecorded else { return delete_restore_pod(pod, now) };
+            let Some(claim) = unrecorded else { return delete_restore_pod(pod, observed, now) };
             let step = RestoreStep::Accept { claim: claim.uid.clone(), backup };
             plan_for_restore_in_progress(Some(step), None, false)
         }
@@ -251,14 +260,33 @@ fn delay_before_restore_retry(
     (took.unwrap_or_default() / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)
 }
 
-/// How long a restore pod may keep terminating after its grace period before its node is reported as unreachable.
+/// How long a pod may keep terminating after its grace period before its node counts as unreachable.
 const POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// Returns a plan that tells the user that the restore pod is stuck terminating on an unreachable node. The restore
-/// cannot continue, because that pod holds the volume. Returns `None` if the pod is not stuck.
-fn plan_for_stuck_terminating_pod(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
-    let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
-    let node = pod.node.as_ref().filter(|_| late)?;
+fn is_deletion_overdue(gone_by: Option<Timestamp>, now: Timestamp) -> bool {
+    gone_by.is_some_and(|it| now.duration_since(it) >= POD_TERMINATION_TIMEOUT)
+}
+
+/// Whether the first member's PVC has a volume. If not, no existing pod can write to the volume that the restore will use.
+fn has_first_volume(observed: &Observed) -> bool {
+    observed.claims.get(&0).is_some_and(ClaimView::has_persistent_volume)
+}
+
+fn force_delete_pod(name: String, uid: &str) -> Plan {
+    let step = RestoreStep::ForceDelete { name, pod: uid.to_owned() };
+    plan_for_restore_in_progress(Some(step), None, false)
+}
+
+/// Returns the plan for a restore pod that is stuck terminating on an unreachable node, or `None` if it is not stuck.
+fn plan_for_stuck_terminating_pod(
+    pod: &AgentPod,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Plan> {
+    let node = pod.node.as_ref().filter(|_| is_deletion_overdue(pod.gone_by, now))?;
+    if !has_first_volume(observed) {
+        return Some(force_delete_pod(pod.name.clone(), &pod.uid));
+    }
     let problem = format!(
         "pod {} is stuck terminating on unreachable node {node}. Bring the node back, or \
          delete the Node object if the node is permanently shut down",
@@ -267,12 +295,10 @@ fn plan_for_stuck_terminating_pod(pod: &AgentPod, now: Timestamp) -> Option<Plan
     Some(plan_for_restore_in_progress(None, Some(problem), true))
 }
 
-pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
-    if let Some(waiting) = plan_for_stuck_terminating_pod(pod, now) {
-        return waiting;
-    }
+pub(super) fn delete_restore_pod(pod: &AgentPod, observed: &Observed, now: Timestamp) -> Plan {
     let step = (!pod.terminating).then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-    plan_for_restore_in_progress(step, None, false)
+    plan_for_stuck_terminating_pod(pod, observed, now)
+        .unwrap_or_else(|| plan_for_restore_in_progress(step, None, false))
 }
 
 pub(super) fn restored_cluster_and_member_ids(
