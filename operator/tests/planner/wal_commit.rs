@@ -130,8 +130,7 @@ fn an_init_container_that_cannot_be_created_also_needs_the_users_decision() {
         it.refused_pods.insert(0, "the image is not allowed".into());
     };
     let reject_template = |it: &mut Observed| stateful_set(it).wal_commit_image = None;
-    let lack_image = |it: &mut Observed| it.lacks_agent_image = true;
-    for reject in [reject_pod, reject_template, lack_image] {
+    for reject in [reject_pod, reject_template] {
         let (mut desired, mut observed) = approved("3.6.18");
         reconcile(&desired, &mut observed, 0);
         for (minutes, is_on_hold) in [(0, true), (2, true), (3, false)] {
@@ -143,6 +142,17 @@ fn an_init_container_that_cannot_be_created_also_needs_the_users_decision() {
             }
         }
     }
+}
+
+#[test]
+fn an_operator_without_an_image_names_the_loss_before_the_approval() {
+    let (mut desired, mut observed) = approved("3.6.18");
+    observed.lacks_agent_image = true;
+    let approval = desired.recovery_token.take();
+    let advice = plan(&desired, &observed, NOW).waiting.expect("advice").to_string();
+    assert!(advice.contains("may also lose the survivor's last writes"), "{advice}");
+    desired.recovery_token = approval;
+    assert!(!reconcile(&desired, &mut observed, 0).1.contains(ON_HOLD));
 }
 
 /// Returns a recovery whose init container may run.
@@ -224,15 +234,13 @@ fn a_release_that_drops_applied_entries_never_starts_without_the_step() {
     let (refused, file) = reconcile(&old, &mut observed, 5);
     assert!(file.contains(ON_HOLD) && refused.approvals.is_empty());
 
-    let (mut new, _) = approved("3.5.37");
+    let (new, _) = approved("3.5.37");
     let (edited, file) = reconcile(&new, &mut observed, 5);
     assert!(file.contains(ON_HOLD) && !edited.keeps_template);
     stateful_set(&mut observed).image = image("3.5.37");
     let (applied, file) = reconcile(&new, &mut observed, 5);
     assert!(file.contains(ON_HOLD) && restarts_survivor(&applied));
     survivor(&mut observed).image = image("3.5.37");
-    let (offer, _) = reconcile(&new, &mut observed, 5);
-    approve_skipping(&mut new, &offer);
     assert!(!reconcile(&new, &mut observed, 5).1.contains(ON_HOLD));
 }
 

@@ -41,8 +41,13 @@ pub(super) fn next_progress(
     let recorded = recorded_progress(observed);
     let failing_since = obstacle(observed, survivor)
         .map(|_| recorded.and_then(|it| it.failing_since).unwrap_or(now));
-    let is_approved = failing_since.is_some()
-        && approval_to_skip(observed).is_some_and(|it| desired.recovery_token == Some(it.value));
+    // Without an image, the advice that the user has approved names this loss already.
+    let was_announced =
+        observed.lacks_agent_image && recorded.is_none_or(|it| it.stage != Released);
+    let is_approved = was_announced
+        || failing_since.is_some()
+            && approval_to_skip(observed)
+                .is_some_and(|it| desired.recovery_token == Some(it.value));
     let may_skip = can_skip_safely(desired, observed, survivor);
     let pod = observed.pods.get(&survivor).filter(|it| !it.terminating);
     let stage = match recorded.map(|it| it.stage) {

@@ -116,5 +116,10 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
              empty cluster, and all writes to that cluster will be lost"
         )
     });
-    mismatch.into_iter().chain(stop).collect()
+    let no_image = observed.lacks_agent_image.then(|| {
+        "a recovery may also lose the survivor's last writes, unless you first start the operator \
+         with --agent-image"
+            .to_owned()
+    });
+    mismatch.into_iter().chain(stop).chain(no_image).collect()
 }
