@@ -1,18 +1,16 @@
 //! Adds to an observation what the planner needs in order to place members and to remove them safely.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash, Hasher},
 };
-
-use futures::future::join_all;
 
 use super::reconcile_state::ReconcileRound;
 use crate::{
     api::{MEMBERS_SPREAD, READY},
     observe::{
-        ClusterObjects, FreePlaceQuery, Observed, RestartRoomQuery, is_volume_managed_by_hand,
-        read_zone_of_node,
+        ClusterObjects, FreePlaceQuery, Observed, RestartRoom, RestartRoomQuery,
+        is_volume_managed_by_hand, read_zone_of_node,
     },
     plan::placement::FailureDomain,
 };
@@ -43,11 +41,19 @@ impl ReconcileRound<'_> {
         observed.stateful_set.as_ref().map(|it| &it.template).hash(&mut inputs);
         observed.pods.values().for_each(|it| (&it.uid, &it.node).hash(&mut inputs));
         let (kube, inputs) = (&self.context.backend.kube, inputs.finish());
-        let found = ordinals.into_iter().map(async |ordinal| {
+        // After an operator upgrade, thousands of clusters may wait for their turn.
+        let is_queued = self.needs_rollout_slot(observed)
+            && memory.rollout.why_upgrade_restart_must_wait(&desired.identity.key()).is_some();
+        let mut found = BTreeMap::new();
+        for ordinal in ordinals {
             let query = RestartRoomQuery { kube, desired, observed, set, ordinal };
-            (ordinal, memory.room_to_restart(self.cluster, (ordinal, inputs), query.run()).await)
-        });
-        objects.observed.restart_room = join_all(found).await.into_iter().collect();
+            let room = match observed.pods.get(&ordinal) {
+                Some(pod) if is_queued && pod.ready && !pod.restart_asked => RestartRoom::Unread,
+                _ => memory.room_to_restart(self.cluster, (ordinal, inputs), query.run()).await,
+            };
+            found.insert(ordinal, room);
+        }
+        objects.observed.restart_room = found;
     }
 
     async fn count_free_places(&self, observed: &Observed) -> Option<usize> {

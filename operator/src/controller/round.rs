@@ -102,6 +102,7 @@ impl ReconcileRound<'_> {
         let (context, desired) = (self.context, self.desired);
         // This function must not await: another cluster could take the slot between the check and the reservation.
         let needs_slot = self.needs_rollout_slot(observed);
+        observed.is_fleet_rollout = needs_slot;
         if needs_slot {
             observed.fleet_rollout_wait_reason =
                 context.memory.rollout.why_upgrade_restart_must_wait(&desired.identity.key());

@@ -51,7 +51,7 @@ pub(crate) async fn create_agent_pod_if_absent(
     mut pod: Value,
     given: &ResourceRequirements,
 ) -> kube::Result<bool> {
-    keep_off_failed_nodes(pods.clone().into_client(), &mut pod).await?;
+    keep_off_failed_nodes(pods.clone().into_client(), &mut pod).await;
     let other = pod_with_given_requests(&pod, given);
     let made = create_from_json_if_missing(pods, pod).await;
     let is_refused = |result: &kube::Result<bool>| {

@@ -28,12 +28,14 @@ struct RequestSemaphores {
 }
 
 impl RequestSemaphores {
-    fn semaphore_for_namespace(&self, uri: &Uri) -> Option<Arc<Semaphore>> {
-        let namespace = uri.path().split('/').skip_while(|it| *it != "namespaces").nth(1)?;
+    fn semaphore_for_namespace(&self, uri: &Uri) -> Arc<Semaphore> {
+        // Any tenant can cause requests for nodes and volumes, so all those without a namespace have one share.
+        let namespace =
+            uri.path().split('/').skip_while(|it| *it != "namespaces").nth(1).unwrap_or_default();
         let mut known = self.by_namespace.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, permits| Arc::strong_count(permits) > 1);
         let new = || Arc::new(Semaphore::new(MAX_REQUESTS_PER_NAMESPACE));
-        Some(Arc::clone(known.entry(namespace.to_owned()).or_insert_with(new)))
+        Arc::clone(known.entry(namespace.to_owned()).or_insert_with(new))
     }
 }
 
@@ -82,7 +84,7 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let waits = !is_watch(request.uri()) && !is_lease_request(request.uri());
         let permits = waits.then(|| Arc::clone(&self.permits));
-        let share = permits.as_ref().and_then(|it| it.semaphore_for_namespace(request.uri()));
+        let share = permits.as_ref().map(|it| it.semaphore_for_namespace(request.uri()));
         // The request is not sent until its future is polled.
         let response = self.service.call(request);
         let limited = async move {
@@ -136,7 +138,8 @@ mod tests {
             let request = Request::get(uri).body(()).expect("a request");
             service.clone().oneshot(request)
         };
-        let requests = (0..3 * MAX_CONCURRENT_REQUESTS).map(|_| send("/api/v1/pods/demo-0"));
+        let uris = ["/api/v1/namespaces/a/pods", "/api/v1/namespaces/b/pods", "/api/v1/nodes"];
+        let requests = uris.into_iter().cycle().take(3 * MAX_CONCURRENT_REQUESTS).map(send);
         let all = tokio::spawn(join_all(requests));
         tokio::task::yield_now().await;
         let lease = send("/apis/coordination.k8s.io/v1/namespaces/default/leases/etcd-operator");
@@ -148,18 +151,22 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_namespace_does_not_delay_another_one() {
+    async fn neither_a_busy_namespace_nor_requests_for_nodes_delay_another_namespace() {
         let server = service_fn(|_: Request<()>| async {
             sleep(Duration::from_secs(1)).await;
             Ok::<_, Infallible>(())
         });
         let service = ConcurrencyLimitLayer::default().layer(server);
-        let send = |namespace: &str| {
-            let request = Request::get(format!("/api/v1/namespaces/{namespace}/pods")).body(());
+        let send = |path: &str| {
+            let request = Request::get(format!("/api/v1/{path}")).body(());
             service.clone().oneshot(request.expect("a request"))
         };
-        let _busy = tokio::spawn(join_all((0..200).map(|_| send("busy"))));
-        sleep(Duration::from_millis(1)).await;
-        assert!(timeout(Duration::from_millis(1100), send("quiet")).await.is_ok());
+        for busy in ["namespaces/busy/pods", "nodes"] {
+            let requests = tokio::spawn(join_all((0..200).map(|_| send(busy))));
+            sleep(Duration::from_millis(1)).await;
+            let quiet = timeout(Duration::from_millis(1100), send("namespaces/quiet/pods"));
+            assert!(quiet.await.is_ok(), "{busy}");
+            requests.await.expect("responses");
+        }
     }
 }

@@ -29,6 +29,7 @@ mod restart_marks;
 mod restart_room;
 mod restore_placement;
 mod retained_claims;
+mod scheduled_pods;
 mod scheduling;
 mod seeds;
 mod split_brain;
@@ -102,7 +103,7 @@ pub(crate) use kubernetes::KubernetesObserver;
 pub(crate) use leader_connections::voters_inactive_at_leader;
 pub(crate) use live_pods::list_live_pods;
 pub(crate) use members::{members_receiving_snapshot, observe_etcd_members};
-pub(crate) use nodes::{FreePlaceQuery, read_zone_of_node};
+pub(crate) use nodes::{FreePlaceQuery, read_zone_of_node, visit_nodes};
 pub use packed::CompressedObject;
 pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
@@ -165,6 +166,8 @@ pub struct Observed {
     /// The API server's message if it rejected the volume expansion that ran in place of a blocked action. Set only
     /// after the plan was executed.
     pub refused_expansion: Option<String>,
+    /// Whether the pods are outdated only because of an operator upgrade.
+    pub is_fleet_rollout: bool,
     /// Why this cluster's rolling restart after an operator upgrade must wait for other clusters. `None` if it need not
     /// wait.
     pub fleet_rollout_wait_reason: Option<String>,

@@ -36,18 +36,38 @@ pub(super) async fn list_suitable_nodes(
     volumes: &[Vec<NodeSelectorTerm>],
     limit: usize,
 ) -> kube::Result<Option<Vec<Node>>> {
-    let selector = pod.node_selector.clone().unwrap_or_default().into_iter().collect();
-    let mut page = ListParams::default().labels_from(&selector).limit(NODES_PER_PAGE);
     let mut found = Vec::new();
+    let is_complete = visit_nodes(kube, pod.node_selector.clone().unwrap_or_default(), |nodes| {
+        found.extend(nodes.into_iter().filter(|it| suits_pod(it, pod, volumes)));
+        found.len() <= limit
+    });
+    Ok(is_complete.await?.then_some(found))
+}
+
+/// Passes the nodes with these `labels` to `visit` page by page, while it returns true. Returns whether it took them all.
+pub(crate) async fn visit_nodes(
+    kube: &Client,
+    labels: BTreeMap<String, String>,
+    visit: impl FnMut(Vec<Node>) -> bool,
+) -> kube::Result<bool> {
+    visit_selected_nodes(kube, &labels.into_iter().collect(), visit).await
+}
+
+async fn visit_selected_nodes(
+    kube: &Client,
+    selector: &Selector,
+    mut visit: impl FnMut(Vec<Node>) -> bool,
+) -> kube::Result<bool> {
+    let mut page = ListParams::default().labels_from(selector).limit(NODES_PER_PAGE);
     for _ in 0..MAX_PAGES {
         let nodes = Api::<Node>::all(kube.clone()).list(&page).await?;
-        found.extend(nodes.items.into_iter().filter(|it| suits_pod(it, pod, volumes)));
         page.continue_token = nodes.metadata.continue_.filter(|it| !it.is_empty());
-        if found.len() > limit || page.continue_token.is_none() {
-            return Ok((found.len() <= limit).then_some(found));
+        let wants_more = visit(nodes.items);
+        if !wants_more || page.continue_token.is_none() {
+            return Ok(wants_more);
         }
     }
-    Ok(None)
+    Ok(false)
 }
 
 /// A search for nodes that could run a member, outside the `occupied` zones or nodes.
@@ -68,16 +88,12 @@ impl FreePlaceQuery<'_> {
         if self.is_by_zone {
             selector.extend(Expression::NotIn(ZONE_LABEL.to_owned(), self.occupied.clone()));
         }
-        let mut page = ListParams::default().labels_from(&selector).limit(NODES_PER_PAGE);
         let mut room = BTreeMap::new();
-        for _ in 0..MAX_PAGES {
-            let nodes = Api::<Node>::all(kube.clone()).list(&page).await?;
-            self.add_room(&nodes.items, &mut room);
-            page.continue_token = nodes.metadata.continue_.filter(|it| !it.is_empty());
-            if page.continue_token.is_none() || room.len() >= self.occupied.len().max(3) {
-                break;
-            }
-        }
+        let visit = |nodes: Vec<Node>| {
+            self.add_room(&nodes, &mut room);
+            room.len() < self.occupied.len().max(3)
+        };
+        visit_selected_nodes(kube, &selector, visit).await?;
         Ok(count_places(&room))
     }
 

@@ -6,12 +6,13 @@ use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{Node, NodeSelectorTerm, PersistentVolume, Pod, PodSpec},
 };
-use kube::{Api, Client, ResourceExt, api::ListParams};
+use kube::{Api, Client, ResourceExt};
 
 use super::{
     Observed,
     admission::{admitted_pod_spec, pod_spec_in_template},
     nodes::list_suitable_nodes,
+    scheduled_pods::list_scheduled_pods,
     scheduling::{SCHEDULED_RESOURCES, fits_beside, repelled_pods, selects_node, total_request},
     volume_topology::node_affinity_terms,
 };
@@ -26,7 +27,7 @@ pub enum RestartRoom {
     Available,
     /// No node that can mount the member's volume accepts the pod and has room for it.
     Missing,
-    /// A request to the API server failed.
+    /// A request to the API server failed, or the restart is not due yet.
     Unread,
 }
 
@@ -104,10 +105,7 @@ impl RestartRoomQuery<'_> {
     }
 
     async fn fits_on(&self, next: &PodSpec, node: &Node) -> kube::Result<bool> {
-        let name = node.name_any();
-        let fields = format!("spec.nodeName={name},status.phase!=Succeeded,status.phase!=Failed");
-        let params = ListParams::default().fields(&fields);
-        let mut others = Api::<Pod>::all(self.kube.clone()).list(&params).await?.items;
+        let mut others = list_scheduled_pods(self.kube, &node.name_any()).await?;
         others.retain(|it| !self.frees_its_room(it));
         Ok(fits_beside(next, &self.desired.identity.namespace, node, &others))
     }

@@ -166,8 +166,13 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> Option<String> {
         let source = observed.restore.as_ref()?.source.as_ref().ok();
-        let source =
-            source.filter(|it| it.replaces.is_some() && observed.stateful_set_replicas() > 0)?;
+        // The result protects only members that serve, and an emergency restore must not wait for it.
+        let may_serve = (observed.status.reports_quorum()
+            || observed.pods.values().any(|it| it.ready))
+            && !self.desired.paused;
+        let source = source.filter(|it| {
+            it.replaces.is_some() && observed.stateful_set_replicas() > 0 && may_serve
+        })?;
         let pod = self.render_restore_pod(source, self.agent_image?, observed);
         let fallback = pod_with_given_requests(&pod, &self.desired.resources);
         let mut admitted = self.dry_run_restore_pod(pod).await;

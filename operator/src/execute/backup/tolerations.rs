@@ -5,34 +5,31 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::Node;
-use kube::{Api, Client, api::ListParams};
+use kube::Client;
 use serde_json::{Value, json};
 
-use crate::resources::backup::agent_pod::FAILED_NODE_TAINTS;
-
-/// A Node lists all of its images, so thousands would exceed the operator's memory limit.
-const NODES_PER_PAGE: u32 = 50;
+use crate::{observe::visit_nodes, resources::backup::agent_pod::FAILED_NODE_TAINTS};
 
 const NO_SCHEDULE: &str = "NoSchedule";
 
-/// Narrows the tolerations of `pod` if they would let the scheduler choose a node that has failed. Does nothing if the
-/// operator may not read nodes.
-pub(in crate::execute) async fn keep_off_failed_nodes(
-    kube: Client,
-    pod: &mut Value,
-) -> kube::Result<()> {
+/// Narrows the tolerations of `pod` if they would let the scheduler choose a node that has failed. Does nothing unless the
+/// operator can read all nodes that the pod's node selector matches.
+pub(in crate::execute) async fn keep_off_failed_nodes(kube: Client, pod: &mut Value) {
+    let selector = serde_json::from_value(pod["spec"]["nodeSelector"].clone()).unwrap_or_default();
     let tolerations = pod.pointer_mut("/spec/tolerations").and_then(Value::as_array_mut);
     let Some(tolerations) = tolerations.filter(|it| it.iter().any(is_for_every_no_schedule_taint))
     else {
-        return Ok(());
+        return;
     };
-    match read_no_schedule_taints(kube).await {
-        Ok(taints) => narrow_tolerations(tolerations, &taints),
-        Err(kube::Error::Api(status)) if status.code == 403 => {}
-        Err(error) => return Err(error),
+    let mut keys = BTreeSet::new();
+    let read = visit_nodes(&kube, selector, |nodes| {
+        let taints = nodes.into_iter().filter_map(|it| it.spec?.taints).flatten();
+        keys.extend(taints.filter(|it| it.effect == NO_SCHEDULE).map(|it| it.key));
+        true
+    });
+    if let Ok(true) = read.await {
+        narrow_tolerations(tolerations, &keys);
     }
-    Ok(())
 }
 
 fn text<'a>(toleration: &'a Value, field: &str) -> &'a str {
@@ -41,21 +38,6 @@ fn text<'a>(toleration: &'a Value, field: &str) -> &'a str {
 
 fn is_for_every_no_schedule_taint(toleration: &Value) -> bool {
     text(toleration, "key").is_empty() && ["", NO_SCHEDULE].contains(&text(toleration, "effect"))
-}
-
-/// Returns the keys of the `NoSchedule` taints of all nodes.
-async fn read_no_schedule_taints(kube: Client) -> kube::Result<BTreeSet<String>> {
-    let (nodes, mut keys) = (Api::<Node>::all(kube), BTreeSet::new());
-    let mut page = ListParams::default().limit(NODES_PER_PAGE);
-    loop {
-        let listed = nodes.list(&page).await?;
-        let taints = listed.items.into_iter().filter_map(|it| it.spec?.taints).flatten();
-        keys.extend(taints.filter(|it| it.effect == NO_SCHEDULE).map(|it| it.key));
-        page.continue_token = listed.metadata.continue_.filter(|it| !it.is_empty());
-        if page.continue_token.is_none() {
-            return Ok(keys);
-        }
-    }
 }
 
 fn narrow_tolerations(tolerations: &mut Vec<Value>, no_schedule_taints: &BTreeSet<String>) {

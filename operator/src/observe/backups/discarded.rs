@@ -3,7 +3,7 @@
 //! The marker in the store is missing if the store rejected it, or if the restore read another store. So every EtcdBackup
 //! that the operator creates afterwards records the restore too. It outlives the cluster, and need not complete.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::ResourceExt;
 
@@ -23,27 +23,29 @@ pub(crate) fn last_restore_annotation(status: &EtcdClusterStatus) -> Option<(&st
 
 /// Returns the IDs of the etcd clusters that `backups` record as discarded.
 pub(super) fn discarded_cluster_ids(backups: &[EtcdBackup]) -> Vec<String> {
-    let (mut discarded, mut continued) = (BTreeSet::new(), BTreeSet::new());
+    let (mut pending, mut predecessors) = (Vec::new(), BTreeMap::<u64, Vec<u64>>::new());
+    // Anyone who may create an EtcdBackup can write the annotation.
+    let parse = |id: &str| u64::from_str_radix(id, 16).ok();
     for backup in backups {
         let request = backup.annotations().get(LAST_RESTORE_ANNOTATION);
         let mut parts = request.into_iter().flat_map(|it| it.split('/')).map(str::trim);
-        let (Some(old), Some(target)) = (parts.next(), parts.next()) else { continue };
-        let new = backup.status.as_ref().and_then(|it| it.cluster_id.as_deref());
-        if target.eq_ignore_ascii_case(LATEST_RESTORE_TARGET) {
-            continued.extend(new.map(|new| (old, new)));
-        } else {
-            discarded.insert(old);
+        let (Some(old), Some(target)) = (parts.next().and_then(parse), parts.next()) else {
+            continue;
+        };
+        let new = backup.status.as_ref().and_then(|it| parse(it.cluster_id.as_ref()?));
+        if !target.eq_ignore_ascii_case(LATEST_RESTORE_TARGET) {
+            pending.push(old);
+        } else if let Some(new) = new {
+            predecessors.entry(new).or_default().push(old);
         }
     }
     // A restore of the latest state discards nothing, until its result is discarded in turn.
-    while let Some((old, _)) =
-        continued.iter().find(|(old, new)| discarded.contains(new) && !discarded.contains(old))
-    {
-        discarded.insert(*old);
+    let mut discarded = BTreeSet::new();
+    while let Some(id) = pending.pop() {
+        discarded.insert(id);
+        pending.extend(predecessors.remove(&id).unwrap_or_default());
     }
-    // Anyone who may create an EtcdBackup can write the annotation.
-    let ids = discarded.into_iter().filter(|it| u64::from_str_radix(it, 16).is_ok());
-    ids.map(str::to_owned).collect()
+    discarded.iter().map(|id| format!("{id:x}")).collect()
 }
 
 #[cfg(test)]

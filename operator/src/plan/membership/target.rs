@@ -211,6 +211,8 @@ fn voter_that_cannot_restart<'a>(
         *ordinal < desired.size
             && observed.room_to_restart(*ordinal) == RestartRoom::Missing
             && rollout::is_restart_wanted(cluster, *ordinal, now)
+            // An operator upgrade alone moves no data.
+            && (!observed.is_fleet_rollout || observed.pods.get(ordinal).is_some_and(|it| it.restart_asked))
     });
     let next = next_to_replace(cluster, voters)?;
     claim_template::may_replace_serving_members(cluster).then(|| Departure::CannotRestart.of(next))
