@@ -50,9 +50,7 @@ spec:
             description: Desired state of the etcd cluster. An object.
             properties:
               backup:
-                description: >-
-                  Backup configuration of the cluster. To stop backups, set this field to false.
-                  An object.
+                description: Backup configuration of the cluster. An object.
                 nullable: true
                 properties:
                   compression:

@@ -27,7 +27,7 @@ use crate::{PluginError, PluginResult, Session, fail_with_message, map_io_error,
 /// # Errors
 /// Fails if the EtcdBackup cannot be created or the backup fails.
 pub async fn backup(session: &Session, name: &str, out: &mut impl Write) -> PluginResult<()> {
-    let cluster = session.get_cluster_with_kept_backup(name).await?;
+    let cluster = session.get_cluster(name).await?;
     if cluster.spec.backup.is_none() {
         return fail_with_message(format!(
             "EtcdCluster {name} has no backup store: set spec.backup.store. For its fields, run \

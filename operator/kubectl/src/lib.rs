@@ -21,10 +21,7 @@ use std::io::{self, Write};
 
 use k8s_openapi::{
     NamespaceResourceScope,
-    api::{
-        apps::v1::StatefulSet,
-        core::v1::{PersistentVolumeClaim, Pod},
-    },
+    api::core::v1::{PersistentVolumeClaim, Pod},
 };
 use kube::{
     Api, Resource, ResourceExt,
@@ -32,7 +29,6 @@ use kube::{
 };
 use operator::{
     Backend, EtcdCluster, cluster::identity::CLUSTER_UID_LABEL, k8s::lookup::find_by_name,
-    validate::backup_options_in_effect,
 };
 use serde_json::json;
 
@@ -101,19 +97,6 @@ impl Session {
         let found = find_by_name(&self.namespaced_api::<EtcdCluster>(), name).await;
         let found = found.map_err(map_kube_error(format!("read EtcdCluster {name}")))?;
         let Some(cluster) = found else { return Err(self.missing_cluster_error(name).await) };
-        Ok(cluster)
-    }
-
-    /// Returns the cluster with the `spec.backup` in effect, which the StatefulSet records if the spec omits it.
-    pub(crate) async fn get_cluster_with_kept_backup(
-        &self,
-        name: &str,
-    ) -> PluginResult<EtcdCluster> {
-        let mut cluster = self.get_cluster(name).await?;
-        if cluster.spec.backup.is_none() {
-            let set = find_by_name(&self.namespaced_api::<StatefulSet>(), name).await;
-            cluster.spec.backup = backup_options_in_effect(&cluster, set.ok().flatten().as_ref());
-        }
         Ok(cluster)
     }
 

@@ -55,7 +55,7 @@ pub async fn restore_with_timeout(
     timeout: Option<Duration>,
     mut progress: impl FnMut(&str),
 ) -> PluginResult<String> {
-    let cluster = session.get_cluster_with_kept_backup(name).await?;
+    let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
         Some(_) if backup == LATEST_RESTORE_TARGET => prompt_for_latest_revision(&cluster)?,
         Some(target) => prompt_for_point_in_time(&cluster, target)?,

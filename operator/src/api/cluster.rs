@@ -156,7 +156,7 @@ pub struct EtcdClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<NetworkPolicyOptions>,
 
-    /// Backup configuration of the cluster. To stop backups, set this field to false.
+    /// Backup configuration of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupOptions>,
 

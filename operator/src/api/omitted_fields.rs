@@ -1,7 +1,7 @@
 //! The spec fields whose default could harm a running cluster, so that omitting one keeps the value in effect.
 
 /// The comments say what the defaults would do. A parent precedes its fields.
-const KEPT_IF_OMITTED: [&str; 27] = [
+const KEPT_IF_OMITTED: [&str; 26] = [
     // Expose the data, or lock out the clients.
     "tls",
     "tls.mode",
@@ -14,8 +14,6 @@ const KEPT_IF_OMITTED: [&str; 27] = [
     "networkPolicy.clientsFrom",
     "networkPolicy.metricsFrom",
     "clientService.spec.loadBalancerSourceRanges",
-    // Stop the backups, and the alerts about them.
-    "backup",
     // Store backups in plaintext.
     "backup.encryption",
     "backup.store.s3.serverSideEncryption",

@@ -21,11 +21,11 @@ use kube::ResourceExt;
 pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
 pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
+pub use last_valid_spec::is_decryption_key_missing;
 pub(crate) use last_valid_spec::{
     LastValidSpec, SpecForBackups, describe_kept_settings, patch_for_dropped_settings,
     resolve_valid_spec, spec_for_backups,
 };
-pub use last_valid_spec::{backup_options_in_effect, is_decryption_key_missing};
 pub(crate) use pruned_fields::was_pruned_by_old_crd;
 
 use rustls::pki_types::ServerName;

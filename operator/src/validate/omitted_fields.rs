@@ -33,23 +33,26 @@ pub(super) type KeptValues = BTreeMap<String, Value>;
 
 /// What an existing cluster runs with.
 pub(super) enum SettingsInEffect<'a> {
-    /// The last valid spec, those of its fields that were already omitted, and the last image that has run.
-    Recorded(&'a Map<String, Value>, &'a [String], Option<&'a WorkingImage>),
+    /// The last valid spec, those of its fields that were already omitted, the dormant values, and the last image that
+    /// has run.
+    Recorded(&'a Map<String, Value>, &'a [String], &'a KeptValues, Option<&'a WorkingImage>),
     /// The cluster's own PVCs, or those that it adopts.
     OnVolumes(&'a [PersistentVolumeClaim]),
 }
 
-/// Adds the values in effect to `spec`, the JSON form of the spec of `cluster`, and returns them.
+/// Adds the values in effect to `spec`, the JSON form of the spec of `cluster`. Returns them, and the dormant values:
+/// the backup settings that apply again once `spec.backup` is back.
 pub(super) fn fill_omitted_fields(
     cluster: &EtcdCluster,
     spec: &mut Map<String, Value>,
     in_effect: &SettingsInEffect<'_>,
     is_filled: impl Fn(&str) -> bool,
-) -> KeptValues {
+) -> (KeptValues, KeptValues) {
     let omitted = &cluster.spec.omitted.0;
     let mut values = match in_effect {
-        SettingsInEffect::Recorded(last, kept, working) => {
-            let mut values = values_from_last_spec(cluster, last, kept);
+        SettingsInEffect::Recorded(last, kept, dormant, working) => {
+            let mut values = KeptValues::clone(dormant);
+            values.extend(values_from_last_spec(cluster, last, kept));
             let kept_version = values.get("version").filter(|_| omitted.contains(&"version"));
             let version = kept_version.cloned().unwrap_or_else(|| json!(cluster.spec.version));
             let image = working.map_or(DEFAULT_IMAGE, |it| it.for_version(&version));
@@ -71,7 +74,14 @@ pub(super) fn fill_omitted_fields(
     forget_replaced_tls_settings(cluster, &mut values);
     // Unlike a long delay, a short one protects nothing.
     values.retain(|path, value| path != "replaceMemberAfter" || is_longer_than_default(value));
-    forget_replaced_s3_encryption(spec, &mut values);
+    let mut dormant = KeptValues::new();
+    if spec.contains_key("backup") {
+        forget_replaced_s3_encryption(spec, &mut values);
+    } else if omitted.contains(&"backup.encryption") {
+        // With `backup: false`, no field of it counts as omitted.
+        dormant.clone_from(&values);
+        dormant.retain(|path, _| path.starts_with("backup."));
+    }
     let mut kept = KeptValues::new();
     for path in omitted.iter().filter(|it| !is_filled(it)) {
         let Some(value) = values.remove(*path) else { continue };
@@ -81,7 +91,7 @@ pub(super) fn fill_omitted_fields(
             kept.insert((*path).to_owned(), value);
         }
     }
-    kept
+    (kept, dormant)
 }
 
 /// Removes the fields of `tls` that no client depends on because TLS is or was off, and a replaced certificate source.

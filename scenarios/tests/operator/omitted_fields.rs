@@ -1,9 +1,10 @@
-//! Tests that a running cluster keeps its size, image and backups if the spec omits them.
+//! Tests that a running cluster keeps its size, image and backup encryption if the spec omits them.
 
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
+use operator::api::EtcdBackup;
 use serde_json::json;
 use simulator::determinism::simulate;
 use tokio::time::sleep;
@@ -63,7 +64,7 @@ fn an_omitted_image_is_the_last_one_that_the_members_ran() {
 }
 
 #[test]
-fn backups_and_their_encryption_stay_until_backup_is_false() {
+fn an_omitted_backup_stops_the_schedule_and_its_encryption_returns_with_it() {
     simulate(3, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let encryption = json!({"recipients": [RECIPIENT]});
@@ -71,18 +72,14 @@ fn backups_and_their_encryption_stay_until_backup_is_false() {
             json!({"store": volume_store(), "schedule": "*/5 * * * *", "encryption": encryption});
         create_cluster_with_backup_volume(&stage, 1, json!({"backup": backup})).await;
         stage.edit(json!({"backup": null})).await;
-        stage.until("seen", async || stage.status().await["observedGeneration"] == 2).await;
-        request_backup(&stage, "own-store").await;
-        assert!(wait_for_backup(&stage, "own-store").await.is_encrypted());
-        let last = async || stage.status().await["backup"]["last"].clone();
-        sleep(Duration::from_mins(11)).await;
-        assert_ne!(last().await, "own-store", "the schedule has stopped");
-
-        stage.edit(json!({"backup": false})).await;
         sleep(REACTION_PERIOD).await;
-        let before = last().await;
+        let before = stage.all::<EtcdBackup>().await.len();
         sleep(Duration::from_mins(11)).await;
-        assert_eq!(last().await, before);
+        assert_eq!(stage.all::<EtcdBackup>().await.len(), before);
+
+        stage.edit(json!({"backup": {"store": volume_store()}})).await;
+        request_backup(&stage, "returned").await;
+        assert!(wait_for_backup(&stage, "returned").await.is_encrypted());
     })
     .unwrap();
 }

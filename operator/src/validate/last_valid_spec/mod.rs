@@ -27,8 +27,8 @@ use super::{
 };
 use crate::{
     api::{
-        BackupOptions, DEFAULT_IMAGE, EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate,
-        RetentionPolicy, SpecError, TenantPolicy, repeated_flag_errors,
+        DEFAULT_IMAGE, EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy,
+        SpecError, TenantPolicy, repeated_flag_errors,
     },
     cluster::identity::{ClusterIdentity, DEFAULT_DOMAIN, DRILL_ANNOTATION},
     k8s::spec_filter::is_within_spec_limits,
@@ -46,6 +46,9 @@ struct StoredLastValidSpec {
     lost: Vec<String>,
     /// The fields that the user's spec omits, and that `spec` has. `None` if an earlier release wrote the record.
     kept: Option<Vec<String>>,
+    /// The backup settings from before `spec.backup` was omitted.
+    #[serde(default, skip_serializing_if = "KeptValues::is_empty")]
+    dormant: KeptValues,
     /// The last image that the members have run, unless that is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ran: Option<WorkingImage>,
@@ -137,14 +140,15 @@ pub(crate) fn resolve_valid_spec<'a>(
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok().filter(|_| running.is_none());
     let claims = identity.as_ref().map(read_claims).unwrap_or_default();
     let in_effect = running.map_or(SettingsInEffect::OnVolumes(&claims), |it| {
-        SettingsInEffect::Recorded(&it.spec, it.kept_fields(), it.ran.as_ref())
+        SettingsInEffect::Recorded(&it.spec, it.kept_fields(), &it.dormant, it.ran.as_ref())
     });
     let invalid =
         match checked.and_then(|()| complete_spec(cluster, last.as_ref(), &in_effect, policy)) {
             Ok(completed) => return Ok(completed),
             Err(invalid) => invalid,
         };
-    let kept = last.as_ref().map(StoredLastValidSpec::kept_values).unwrap_or_default();
+    let kept = last.iter().flat_map(|it| it.kept_values().into_iter().chain(it.dormant.clone()));
+    let kept: KeptValues = kept.collect();
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
@@ -311,20 +315,11 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune }
 }
 
-/// Returns the `spec.backup` that is in effect, even if the spec omits it. `set` is the cluster's StatefulSet.
-#[must_use]
-pub fn backup_options_in_effect(
-    cluster: &EtcdCluster,
-    set: Option<&StatefulSet>,
-) -> Option<BackupOptions> {
-    let in_effect = spec_for_backups(cluster, set, |_| Vec::new(), &TenantPolicy::default());
-    in_effect.cluster.spec.backup.clone()
-}
-
 /// Whether the settings in effect encrypt backups and name no key to decrypt them. `set` is the cluster's StatefulSet.
 #[must_use]
 pub fn is_decryption_key_missing(cluster: &EtcdCluster, set: Option<&StatefulSet>) -> bool {
-    let options = backup_options_in_effect(cluster, set);
+    let in_effect = spec_for_backups(cluster, set, |_| Vec::new(), &TenantPolicy::default());
+    let options = in_effect.cluster.spec.backup.as_ref();
     options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none())
 }
 
@@ -360,7 +355,7 @@ fn complete_spec<'a>(
     };
     let lost = last.map(|it| restore_lost_fields(cluster, it, &mut spec)).unwrap_or_default();
     let is_restored = |path: &str| lost.iter().any(|it| path.starts_with(it.as_str()));
-    let kept = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
+    let (mut kept, dormant) = fill_omitted_fields(cluster, &mut spec, in_effect, is_restored);
     let may_prune = lost.is_empty() || !has_backup_error(&cluster.spec);
     let is_changed = !lost.is_empty() || !kept.is_empty();
     let completed = is_changed.then(|| cluster_with_json_spec(cluster, spec.clone())).flatten();
@@ -373,9 +368,11 @@ fn complete_spec<'a>(
         generation: cluster.metadata.generation,
         lost: lost.into_iter().chain(kept.keys().cloned()).collect(),
         kept: Some(kept.keys().cloned().collect()),
+        dormant,
         ran: last.and_then(|it| it.ran.clone()),
         spec,
     };
+    kept.extend(note.dormant.clone());
     let text = serde_json::to_string(&note).ok();
     Ok(LastValidSpec { why, note: text, cluster, may_prune, kept })
 }

@@ -109,22 +109,22 @@ fn invalid_backup_settings_neither_prune_nor_move_backups() {
 }
 
 #[test]
-fn fields_pruned_by_an_old_crd_are_reported_but_removed_fields_are_not() {
+fn fields_pruned_by_an_old_crd_are_restored_but_removed_fields_are_not() {
     let had = json!({"size": 3, "tls": {}, "backup": {"store": {"volume": {"claimName": "b"}}}});
     let before = annotated_stateful_set(&cluster(1, had), None);
-    let is_reported = |cluster: &EtcdCluster, set: &StatefulSet| {
+    let has_tls = |cluster: &EtcdCluster, set: &StatefulSet| {
         let followed = resolve_valid_spec(cluster, Some(set)).expect("a spec");
-        assert!(followed.cluster.spec.tls.is_some() && followed.cluster.spec.backup.is_some());
-        followed.why.is_some()
+        assert_eq!(followed.why.is_some(), followed.cluster.spec.backup.is_some());
+        followed.cluster.spec.tls.is_some() && followed.cluster.spec.backup.is_some()
     };
-    assert!(!is_reported(&cluster(2, json!({"size": 3})), &before), "an edit");
+    assert!(!has_tls(&cluster(2, json!({"size": 3})), &before), "an edit");
     let dropped = cluster(1, json!({"size": 3}));
-    assert!(is_reported(&dropped, &before), "pruned without an edit");
+    assert!(has_tls(&dropped, &before), "pruned without an edit");
     let since = annotated_stateful_set(&dropped, Some(&before));
-    assert!(is_reported(&cluster(2, json!({"size": 5})), &since), "scaled since");
+    assert!(has_tls(&cluster(2, json!({"size": 5})), &since), "scaled since");
     let mut edited = cluster(7, json!({"size": 5}));
     edited.status.as_mut().expect("a status").retention_policy = None;
-    assert!(is_reported(&edited, &before), "edited under the old CRD");
+    assert!(has_tls(&edited, &before), "edited under the old CRD");
     let off = cluster(3, json!({"size": 3, "tls": {"mode": "Disabled"}}));
     let off = resolve_valid_spec(&off, Some(&since)).expect("a spec").cluster;
     let tls = off.spec.tls.as_ref().map(|tls| tls.mode);
@@ -156,8 +156,7 @@ fn backups_stay_encrypted_if_an_old_crd_prunes_only_the_newer_backup_fields() {
     removed["encryption"] = json!({"recipients": [RECIPIENT]});
     removed["store"] = json!(had.spec.backup)["store"].clone();
     assert_eq!(backup(&without(2), &before), removed, "removed by the user");
-    let off = cluster(2, json!({"size": 3, "backup": false}));
-    assert_eq!(backup(&off, &since), Value::Null, "backups turned off");
+    assert_eq!(backup(&cluster(2, json!({"size": 3})), &since), Value::Null, "backups turned off");
     let no_schedule = cluster(2, json!({"size": 3, "backup": {"store": store}}));
     assert_eq!(backup(&no_schedule, &since), json!(had.spec.backup), "a conflicting edit");
     assert!(spec_for_backups(&without(2), Some(&since)).may_prune);
@@ -456,12 +455,12 @@ fn with_bucket(bucket: &str, mode: Option<&str>, key: Option<&str>) -> Value {
 }
 
 #[test]
-fn backup_settings_stay_with_an_omitted_backup_but_not_after_false() {
+fn backup_settings_return_with_an_omitted_backup_but_not_after_false() {
     let (plain, omitted) = (with_bucket("b", None, None), json!({}));
     let mut before = with_bucket("b", Some("aws:kms"), Some("alias/etcd"));
     before["backup"]["encryption"] = json!({"recipients": [RECIPIENT]});
     before["backup"]["keep"] = json!({"daily": 90});
-    assert_eq!(spec_after_edits(&[&before, &omitted]), spec_after_edits(&[&before]));
+    assert_eq!(spec_after_edits(&[&before, &omitted]).get("backup"), None);
     assert_eq!(
         spec_after_edits(&[&before, &omitted, &omitted, &plain]),
         spec_after_edits(&[&before])
