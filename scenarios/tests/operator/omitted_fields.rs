@@ -83,3 +83,23 @@ fn an_omitted_backup_stops_the_schedule_and_its_encryption_returns_with_it() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_backup_with_its_own_store_stays_encrypted_until_backup_is_false() {
+    simulate(4, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let backup = json!({"store": volume_store(), "encryption": {"recipients": [RECIPIENT]}});
+        create_cluster_with_backup_volume(&stage, 1, json!({"backup": backup})).await;
+        let is_encrypted_after = async |edit, name| {
+            stage.edit(edit).await;
+            sleep(REACTION_PERIOD).await;
+            request_backup(&stage, name).await;
+            wait_for_backup(&stage, name).await.is_encrypted()
+        };
+        assert!(is_encrypted_after(json!({"backup": null}), "omitted").await);
+        assert!(is_encrypted_after(json!({"version": "none"}), "invalid").await);
+        let off = json!({"version": IMAGE_VERSION, "backup": false});
+        assert!(!is_encrypted_after(off, "off").await);
+    })
+    .unwrap();
+}

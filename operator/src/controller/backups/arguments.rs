@@ -1,7 +1,7 @@
 //! Builds the optional command-line arguments of the backup agent.
 //!
 //! Invariants: every backup uses its cluster's compression and encryption settings, even if a user created it or it has
-//! its own store.
+//! its own store. The encryption also applies while `spec.backup` is omitted.
 
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -41,14 +41,14 @@ pub(super) fn optional_backup_args(
     }
     // The number of quorum recoveries orders backups, because a recovery can lower the revision.
     args.extend(["--recoveries".to_owned(), quorum_recovery_count(cluster).to_string()]);
-    let Some(options) = &cluster.spec.backup else { return args };
-    if let Some(hours) = options.continuous.as_ref().and_then(|it| it.retention_hours()) {
+    let options = cluster.spec.backup.as_ref();
+    if let Some(hours) = options.and_then(|it| it.continuous.as_ref()?.retention_hours()) {
         args.extend(["--log-hours".to_owned(), hours.to_string()]);
     }
-    if options.compression == Some(Compression::Zstd) {
+    if options.and_then(|it| it.compression) == Some(Compression::Zstd) {
         args.push("--compress".to_owned());
     }
-    args.extend(encryption_recipient_args(options));
+    args.extend(encryption_recipient_args(effective_spec.encryption.as_ref()));
     args
 }
 
@@ -137,7 +137,7 @@ mod tests {
         }));
         let args = retention_args(
             &backup.expect("a backup"),
-            &SpecForBackups { cluster, may_prune: false },
+            &SpecForBackups { cluster, may_prune: false, encryption: None },
         );
         let keep_all = json!(Keep { last: u32::MAX, ..Keep::default() }).to_string();
         assert_eq!(args, ["--keep", &keep_all]);

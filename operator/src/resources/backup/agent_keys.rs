@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use super::agent_template::AGENT_CONTAINER;
 use crate::{
     agent::protocol::KEYS_MOUNT,
-    api::{BackupOptions, SecretReference},
+    api::{Encryption, SecretReference},
     resources::pod::push_to_array,
 };
 
 /// Returns the `--recipient` arguments with the public keys that an agent encrypts backups to.
-pub(crate) fn encryption_recipient_args(options: &BackupOptions) -> Vec<String> {
-    let keys = options.encryption.iter().flat_map(|it| &it.recipients);
+pub(crate) fn encryption_recipient_args(encryption: Option<&Encryption>) -> Vec<String> {
+    let keys = encryption.into_iter().flat_map(|it| &it.recipients);
     keys.flat_map(|key| ["--recipient".to_owned(), key.clone()]).collect()
 }
 

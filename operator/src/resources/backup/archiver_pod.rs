@@ -179,7 +179,7 @@ fn archiver_arguments(
     ];
     let times = times.into_iter().filter_map(|(flag, time)| Some((flag, time?)));
     arguments.extend(times.flat_map(|(flag, time)| [flag.to_owned(), time.to_string()]));
-    arguments.extend(encryption_recipient_args(inputs.options));
+    arguments.extend(encryption_recipient_args(inputs.options.encryption.as_ref()));
     arguments
 }
 

@@ -27,8 +27,8 @@ use super::{
 };
 use crate::{
     api::{
-        DEFAULT_IMAGE, EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy,
-        SpecError, TenantPolicy, repeated_flag_errors,
+        DEFAULT_IMAGE, Encryption, EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate,
+        RetentionPolicy, SpecError, TenantPolicy, repeated_flag_errors,
     },
     cluster::identity::{ClusterIdentity, DEFAULT_DOMAIN, DRILL_ANNOTATION},
     k8s::spec_filter::is_within_spec_limits,
@@ -103,6 +103,14 @@ pub(crate) struct LastValidSpec<'a> {
 impl LastValidSpec<'_> {
     pub(super) fn is_kept(&self, path: &str) -> bool {
         self.kept.contains_key(path)
+    }
+
+    /// Returns `spec.backup.encryption`, or its dormant value while `spec.backup` is omitted.
+    fn backup_encryption(&self) -> Option<Encryption> {
+        match &self.cluster.spec.backup {
+            Some(options) => options.encryption.clone(),
+            None => Encryption::deserialize(self.kept.get("backup.encryption")?).ok(),
+        }
     }
 
     /// Adds to `desired` what the StatefulSet and the PVCs record about the spec, and the reason why the current spec
@@ -296,6 +304,8 @@ pub(crate) struct SpecForBackups<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
     /// Whether the retention settings are valid, so that expired backups can be deleted.
     pub(crate) may_prune: bool,
+    /// The encryption of every backup. It outlasts an omitted `spec.backup`, because an EtcdBackup can name its own store.
+    pub(crate) encryption: Option<Encryption>,
 }
 
 /// Returns the spec to use for backups, and whether expired backups may be deleted.
@@ -309,10 +319,12 @@ pub(crate) fn spec_for_backups<'a>(
     policy: &TenantPolicy,
 ) -> SpecForBackups<'a> {
     let Ok(followed) = resolve_valid_spec(cluster, set, read_claims, policy) else {
+        let encryption = cluster.spec.backup.as_ref().and_then(|it| it.encryption.clone());
         let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
-        return SpecForBackups { cluster, may_prune: false };
+        return SpecForBackups { cluster, may_prune: false, encryption };
     };
-    SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune }
+    let encryption = followed.backup_encryption();
+    SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune, encryption }
 }
 
 /// Whether the settings in effect encrypt backups and name no key to decrypt them. `set` is the cluster's StatefulSet.
