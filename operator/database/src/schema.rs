@@ -9,6 +9,7 @@ use crate::{Database, ReadError, Row};
 
 pub const KEY_BUCKET: &str = "key";
 pub const META_BUCKET: &str = "meta";
+const CONSISTENT_INDEX_KEY: &str = "consistent_index";
 pub const LEASE_BUCKET: &str = "lease";
 pub const AUTH_BUCKET: &str = "auth";
 
@@ -136,7 +137,7 @@ impl Lease {
     }
 }
 
-/// Metadata of a database: its compaction revision, auth setting and cluster version.
+/// Metadata of a database: its compaction revision, auth setting, cluster version and consistent index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatabaseMetadata {
     /// The revision of the last scheduled or finished compaction, or -1 if there was none.
@@ -144,11 +145,14 @@ pub struct DatabaseMetadata {
     pub authentication: bool,
     /// The cluster version, such as `3.6.0`. `None` until the members have agreed on one.
     pub version: Option<String>,
+    /// The index of the last Raft entry that the database has applied.
+    pub consistent_index: u64,
 }
 
 impl DatabaseMetadata {
     pub async fn read(database: &Database) -> Result<Self, ReadError> {
-        let mut found = Self { compacted: -1, authentication: false, version: None };
+        let mut found =
+            Self { compacted: -1, authentication: false, version: None, consistent_index: 0 };
         let mut rows = database.rows_in_bucket(META_BUCKET).await?;
         while let Some(row) = rows.next().await? {
             if row.key == SCHEDULED_COMPACTION_KEY || row.key == FINISHED_COMPACTION_KEY {
@@ -157,6 +161,9 @@ impl DatabaseMetadata {
                 if revision.main > 0 {
                     found.compacted = found.compacted.max(revision.main);
                 }
+            } else if row.key == CONSISTENT_INDEX_KEY {
+                let index = row.value.first_chunk().ok_or(ReadError::Row(META_BUCKET))?;
+                found.consistent_index = u64::from_be_bytes(*index);
             }
         }
         let mut rows = database.rows_in_bucket(AUTH_BUCKET).await?;

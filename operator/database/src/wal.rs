@@ -51,6 +51,11 @@ pub enum WalError {
     Missing,
     #[error("the write-ahead log does not show that its member has joined the cluster")]
     NotAMember,
+    /// Since etcd 3.6, a follower may apply an entry before it has synced it. etcd would skip new entries up to `applied`.
+    #[error(
+        "the database has applied entry {applied}, but the write-ahead log ends at entry {last}"
+    )]
+    BehindDatabase { applied: u64, last: u64 },
 }
 
 #[derive(Message)]
@@ -119,12 +124,13 @@ struct ConfState {
 }
 
 /// Commits all entries in the WAL of `data_dir`, makes its member the only one, and returns how many existing entries
-/// that commits. Stops before an entry that removes the member itself, because etcd would exit.
+/// that commits. Stops before an entry that removes the member itself, because etcd would exit. `applied` is the
+/// consistent index of the member's database.
 ///
 /// # Errors
-/// Fails if the log is missing, corrupt or in use, or cannot be written. With [`WalError::NotAMember`], the entries are
-/// committed, but the membership is unchanged.
-pub fn force_new_cluster(data_dir: &Path) -> Result<u64, WalError> {
+/// Fails if the log is missing, corrupt, in use or behind the database, or cannot be written. With
+/// [`WalError::NotAMember`], the entries are committed, but the membership is unchanged.
+pub fn force_new_cluster(data_dir: &Path, applied: u64) -> Result<u64, WalError> {
     let or_missing = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => WalError::Missing,
         _ => error.into(),
@@ -146,6 +152,9 @@ pub fn force_new_cluster(data_dir: &Path) -> Result<u64, WalError> {
         end = log.read_file(file, file == last)?;
     }
     let kept = log.last_index_to_keep();
+    if applied > kept {
+        return Err(WalError::BehindDatabase { applied, last: kept });
+    }
     let changes = log.changes_to_stand_alone(kept);
     let outcome = changes.as_ref().map(|_| kept - log.state.commit).ok_or(WalError::NotAMember);
     let records = log.records_to_commit(kept, &changes.unwrap_or_default());
@@ -383,9 +392,12 @@ mod tests {
             }
             fs::write(path(number), bytes)?;
         }
-        let count = force_new_cluster(dir.path())?;
+        let before = fs::read(path(files.len() - 1))?;
+        assert!(force_new_cluster(dir.path(), 100).is_err(), "the database is ahead of the log");
+        assert_eq!(fs::read(path(files.len() - 1))?, before, "a refusal changes nothing");
+        let count = force_new_cluster(dir.path(), 1)?;
         let written = fs::read(path(files.len() - 1))?;
-        assert_eq!(force_new_cluster(dir.path())?, 0);
+        assert_eq!(force_new_cluster(dir.path(), 1)?, 0);
         assert_eq!(fs::read(path(files.len() - 1))?, written, "a second run changes nothing");
         let mut log = Log::default();
         log.read_file(&path(files.len() - 1), count == 0)?;
@@ -444,7 +456,7 @@ mod tests {
         let dir = empty_data_dir().expect("a folder");
         let database = File::open(dir.path().join("member/snap/db")).expect("a file");
         database.lock().expect("the lock");
-        assert!(matches!(force_new_cluster(dir.path()), Err(WalError::InUse)));
+        assert!(matches!(force_new_cluster(dir.path(), 0), Err(WalError::InUse)));
     }
 
     #[test]

@@ -7,8 +7,14 @@ use std::{io, path::Path};
 use clap::Args;
 use tracing::{info, warn};
 
-use super::protocol::{DATA_DIR_SETTING, FORCE_NEW_CLUSTER_LINE, RECOVERY_ON_HOLD_LINE};
-use crate::database::{WalError, force_new_cluster};
+use super::{
+    mounted_dir::open_directory,
+    protocol::{
+        DATA_DIR_SETTING, EXIT_RECOVERY_ON_HOLD, EXIT_WAL_BEHIND_DATABASE, FORCE_NEW_CLUSTER_LINE,
+        RECOVERY_ON_HOLD_LINE,
+    },
+};
+use crate::database::{Database, DatabaseMetadata, WalError, force_new_cluster};
 
 /// Arguments for committing a write-ahead log.
 #[derive(Args, Clone, Debug)]
@@ -37,7 +43,8 @@ impl CommitWalError {
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::OnHold => super::protocol::EXIT_RECOVERY_ON_HOLD,
+            Self::OnHold => EXIT_RECOVERY_ON_HOLD,
+            Self::Wal(WalError::BehindDatabase { .. }) => EXIT_WAL_BEHIND_DATABASE,
             Self::Config(_) | Self::Wal(_) => 1,
         }
     }
@@ -66,20 +73,33 @@ impl CommitWalJob {
         Ok(dir.filter(|_| has_line(FORCE_NEW_CLUSTER_LINE)).map(str::to_owned))
     }
 
-    pub(super) fn run(&self) -> Result<(), CommitWalError> {
+    pub(super) async fn run(&self) -> Result<(), CommitWalError> {
         let Some(dir) = self.data_dir_to_commit(|path| std::fs::read_to_string(path))? else {
             return Ok(());
         };
-        match force_new_cluster(Path::new(&dir)) {
+        // etcd rejects a database that cannot be read.
+        let applied = read_consistent_index(&dir).await.unwrap_or_default();
+        match force_new_cluster(Path::new(&dir), applied) {
             Ok(entries) => info!(dir, entries, "committed the log, and removed all other members"),
             // etcd rejects such a directory, and the operator takes its exit as the evidence of data loss.
             Err(error @ (WalError::Missing | WalError::Corrupt { .. })) => warn!(dir, %error),
-            // The etcd that reads a copy has the flag, which adds the member.
-            Err(error @ WalError::NotAMember) if self.data_dir.is_some() => warn!(dir, %error),
+            // The etcd that reads a copy has the flag, which adds the member, and it takes no writes.
+            Err(error @ (WalError::NotAMember | WalError::BehindDatabase { .. }))
+                if self.data_dir.is_some() =>
+            {
+                warn!(dir, %error);
+            }
             Err(error) => return Err(error.into()),
         }
         Ok(())
     }
+}
+
+/// Returns the index of the last Raft entry that the database in `data_dir` has applied.
+pub async fn read_consistent_index(data_dir: &str) -> Option<u64> {
+    let folder = open_directory(data_dir).ok()?;
+    let database = Database::open(&folder, &"member/snap/db".into()).await.ok()?;
+    Some(DatabaseMetadata::read(&database).await.ok()?.consistent_index)
 }
 
 #[cfg(test)]

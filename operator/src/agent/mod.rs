@@ -47,7 +47,7 @@ use clap::{Args, Subcommand};
 use futures::future::{BoxFuture, Shared};
 use object_store::{ObjectStore, client::HttpClient};
 
-pub use commit_wal::{CommitWalError, CommitWalJob};
+pub use commit_wal::{CommitWalError, CommitWalJob, read_consistent_index};
 pub use http::{http_client, production_http_client};
 pub use http_error::HttpClientError;
 pub use http_server::{
@@ -401,7 +401,7 @@ impl AgentCommand {
             Self::Fetch(job) => fetch::fetch_and_prepare_restore(job, context).await?,
             Self::Copy(job) => data_dir::copy_data_dir_to_staging(job, context).await?.into(),
             Self::CommitWal(job) => {
-                job.run()?;
+                job.run().await?;
                 return Ok(None);
             }
             Self::Follow(job) => {

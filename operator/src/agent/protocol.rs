@@ -39,6 +39,8 @@ pub(crate) const EXIT_CODE_NEEDS_FULL_BACKUP: u8 = 3;
 pub(crate) const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The exit code of `agent commit-wal` if the configuration file has [`RECOVERY_ON_HOLD_LINE`].
 pub(crate) const EXIT_RECOVERY_ON_HOLD: u8 = 5;
+/// The exit code of `agent commit-wal` if the database has applied entries that the write-ahead log lacks.
+pub(crate) const EXIT_WAL_BEHIND_DATABASE: u8 = 6;
 pub(crate) const DATA_DIR_SETTING: &str = "data-dir: ";
 pub(crate) const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// An invalid line in the survivor's configuration file, which makes etcd exit before it opens its data.

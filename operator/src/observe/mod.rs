@@ -334,6 +334,8 @@ pub enum WalCommitProgress {
     Succeeded,
     /// The container started before the operator had released the recovery.
     FoundOnHold,
+    /// The database has applied entries that the log lacks, so the member cannot continue without a leader.
+    BehindDatabase,
     Failed(String),
 }
 

@@ -21,7 +21,7 @@ use super::{
     VolumeReachability, WalCommitProgress, is_start_problem, parse_member_id,
 };
 use crate::{
-    agent::protocol::EXIT_RECOVERY_ON_HOLD,
+    agent::protocol::{EXIT_RECOVERY_ON_HOLD, EXIT_WAL_BEHIND_DATABASE},
     api::MAX_CLUSTER_SIZE,
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity, RESTART_ANNOTATION},
     k8s::quantity,
@@ -119,6 +119,9 @@ fn wal_commit_progress(status: Option<&PodStatus>) -> WalCommitProgress {
         Some(exit) if exit.code == 0 => WalCommitProgress::Succeeded,
         Some(exit) if exit.code == i32::from(EXIT_RECOVERY_ON_HOLD) => {
             WalCommitProgress::FoundOnHold
+        }
+        Some(exit) if exit.code == i32::from(EXIT_WAL_BEHIND_DATABASE) => {
+            WalCommitProgress::BehindDatabase
         }
         Some(exit) => {
             WalCommitProgress::Failed(format!("{}: {}", exit.reason, exit.message.trim()))

@@ -118,6 +118,8 @@ pub enum RestartReason {
     Released,
     /// The pod was created for an earlier member with the same ordinal.
     EarlierMember,
+    /// The member keeps crashing, and another one starts in its place.
+    Exchanged,
     /// The pod's PVC was deleted before the pod ran.
     VolumeGone,
     /// Quorum is lost, and the user has approved restarting the member with `force-new-cluster`.
@@ -260,7 +262,7 @@ impl RestartReason {
             Self::Requested => "PodRestarted",
             Self::Fenced => "MemberFenced",
             Self::Released => "MemberReleased",
-            Self::EarlierMember | Self::SurvivorRemoved => "StalePodRestarted",
+            Self::EarlierMember | Self::Exchanged | Self::SurvivorRemoved => "StalePodRestarted",
             Self::VolumeGone => "PodWithoutVolumeRestarted",
             Self::ForceNewCluster => "RecoveryStarted",
             Self::RecoveryOver => "RecoveryFinished",
@@ -289,12 +291,13 @@ impl fmt::Display for RestartReason {
                  pod, etcd runs again"
             }
             Self::EarlierMember => "the pod was created for an earlier member with the same name",
+            Self::Exchanged => "it keeps crashing, and another member starts in its place",
             Self::VolumeGone => "it is stuck waiting for a PVC that was deleted",
             Self::ForceNewCluster => {
-                "the approved quorum recovery starts this member with force-new-cluster"
+                "the approved quorum recovery makes this member a cluster of its own"
             }
             Self::RecoveryOver => {
-                "the quorum recovery is done and etcd no longer needs the force-new-cluster flag"
+                "the quorum recovery is done, and the member needs its ordinary configuration"
             }
             Self::SurvivorRemoved => {
                 "its member was removed, and could restart with force-new-cluster"

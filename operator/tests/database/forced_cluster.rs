@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use etcd_client::{Client, GetOptions, MemberAddOptions};
-use operator::database::force_new_cluster;
+use operator::{agent::read_consistent_index, database::force_new_cluster};
 use tokio::time::{sleep, timeout};
 
 use super::member::{EtcdBinaries, EtcdProcess, free_port, installed_releases, loopback_url};
@@ -55,7 +55,10 @@ async fn a_voter_or_a_learner_continues_alone_and_takes_new_members() {
                 join_learner(&release, &second, (&mut client, ports.1), snapshot_count).await;
             drop((voter, learner));
             for (data, ports) in [(first, ports), (second, learner_ports)] {
-                force_new_cluster(&data).expect("a valid log");
+                let applied = read_consistent_index(&data.to_string_lossy()).await;
+                let applied = applied.expect("a database");
+                assert!((1..100).contains(&applied), "entry {applied}");
+                force_new_cluster(&data, applied).expect("a valid log");
                 drop(EtcdProcess::start_with(&release, &data, ports, &[]).await);
                 let alone = EtcdProcess::start_with(&release, &data, ports, &[]).await;
                 let mut client = alone.client(None).await;

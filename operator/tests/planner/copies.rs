@@ -337,7 +337,7 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
     observed.config = plan(&asked, &observed, NOW).config;
     observed.stateful_set.as_mut().expect("a StatefulSet").wal_commit_image =
         Some("operator:1".into());
-    let restart = "restart the pod of member 0: the approved quorum recovery starts this member with force-new-cluster";
+    let restart = "restart the pod of member 0: the approved quorum recovery makes this member a cluster of its own";
     assert!(audited_plan_summary(&asked, &observed).contains(restart));
     // The replacement pod reads the new configuration and is not restarted again.
     observed.pods.get_mut(&0).expect("a pod").uid = "its successor".into();

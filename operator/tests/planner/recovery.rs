@@ -176,7 +176,7 @@ fn a_survivor_that_ran_before_is_restarted_once_its_configuration_is_there() {
     observed.pods.get_mut(&0).expect("a pod").started = Some(long_ago);
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),
-        "3 pods, 1 configs forced, restart the pod of member 0: the approved quorum recovery starts this member with force-new-cluster; waits: Recovering"
+        "3 pods, 1 configs forced, restart the pod of member 0: the approved quorum recovery makes this member a cluster of its own; waits: Recovering"
     );
 }
 
@@ -223,7 +223,7 @@ fn the_recovery_is_counted_before_the_flag_goes() {
         "want 3 on 3.5.21 bootstrapped
          recovered 1
          demo-0 leader recovery-1 old",
-        "1 pods, 1 configs, restart the pod of member 0: the quorum recovery is done and etcd no longer needs the force-new-cluster flag",
+        "1 pods, 1 configs, restart the pod of member 0: the quorum recovery is done, and the member needs its ordinary configuration",
     );
 }
 

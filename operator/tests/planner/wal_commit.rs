@@ -164,6 +164,19 @@ fn released() -> (Desired, Observed) {
     (desired, observed)
 }
 
+#[test]
+fn a_survivor_whose_database_is_ahead_of_its_log_is_restored_and_never_started() {
+    let (mut desired, mut observed) = released();
+    replace_pod(&mut observed, WalCommitProgress::BehindDatabase);
+    desired.recovery_token = Some("c/1/anyway".into());
+    for minutes in [0, 600] {
+        let (plan, file) = reconcile(&desired, &mut observed, minutes);
+        assert!(!sets_flag(&file) && plan.approvals.is_empty() && plan.options.len() == 1);
+        let message = plan.waiting.expect("a reason").to_string();
+        assert!(message.contains("member/snap/db"), "{message}");
+    }
+}
+
 fn sets_flag(file: &str) -> bool {
     file.lines().any(|it| it.starts_with("force-new-cluster"))
 }

@@ -53,7 +53,7 @@ pub(in crate::plan) fn exchange_held_back_member(
     };
     // The pod of a member that was exchanged may still have its file. Its new pod also moves it to the back of the queue.
     if let Some(ordinal) = held.iter().find(|it| old_pod(it).is_some_and(has_crashed)) {
-        let action = action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember);
+        let action = action_to_restart_pod(observed, *ordinal, RestartReason::Exchanged);
         return Some(Plan { action, ..Plan::default() });
     }
     let step = |ordinal, member: Option<&String>| {

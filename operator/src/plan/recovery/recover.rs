@@ -185,7 +185,7 @@ fn plan_force_new_cluster(
     let member = desired.identity.member_name(ordinal);
     let file = member_config::config_file_with_force_new_cluster(desired, ordinal, id, recovery);
     let config = member_config::with_wal_commit(file, commit);
-    let advice = wal_commit::advice_for_obstacle(desired, observed, ordinal, commit, now);
+    let advice = wal_commit::advice_for_obstacle(desired, observed, (ordinal, id), commit, now);
     let trouble = advice.as_ref().map(|it| it.message.clone());
     let trouble = trouble.or_else(|| observed.pods.get(&ordinal)?.not_running_reason.clone());
     let RecoveryAdvice { approvals, options, .. } = advice.unwrap_or_default();
@@ -248,7 +248,13 @@ fn remove_survivor_of_overtaken_recovery(cluster: &ClusterWithKnownMembers<'_>) 
     let (ordinal, id) = ordinal_and_id_forcing_new_cluster(desired, observed)?;
     cluster.gate.unhealthy_voters().find(|it| *it == id)?;
     if let Err(refusal) = cluster.gate.check_removal(id) {
-        let step = format!("remove {}", desired.identity.member_name(ordinal));
+        let member = desired.identity.member_name(ordinal);
+        // The recovery has already deleted the other pods, so their quorum will not last.
+        if cluster.voters().all(|(it, _)| it == ordinal || cluster.is_pod_terminating(it)) {
+            let trouble = Some(observed.unresponsive_reason(ordinal));
+            return Some(Plan::wait(Waiting::Recovering { member, trouble }));
+        }
+        let step = format!("remove {member}");
         return Some(Plan::wait(Waiting::QuorumAtRisk { step, refusal }));
     }
     let claim = observed.claims.get(&ordinal).filter(|it| it.bound && it.kept.is_none());

@@ -8,7 +8,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    advice::RecoveryAdvice,
+    advice::{RecoveryAdvice, advice_for_wal_behind_database},
     approval::{SKIP_WAL_COMMIT_SUFFIX, next_recovery_approval_value},
 };
 use crate::{
@@ -17,7 +17,10 @@ use crate::{
     cluster::identity::RECOVER_QUORUM_ANNOTATION,
     observe::{Observed, PodView, StatefulSetView, WalCommitProgress},
     plan::Approval,
-    resources::member_config::{self, WalCommit, WalCommitStage},
+    resources::{
+        member_config::{self, WalCommit, WalCommitStage},
+        wal_commit::COMMIT_WAL_CONTAINER,
+    },
     validate::{Desired, version_from_image},
 };
 
@@ -134,10 +137,14 @@ fn obstacle(observed: &Observed, survivor: u32) -> Option<&str> {
 pub(super) fn advice_for_obstacle(
     desired: &Desired,
     observed: &Observed,
-    survivor: u32,
+    (survivor, id): (u32, u64),
     progress: WalCommit,
     now: Timestamp,
 ) -> Option<RecoveryAdvice> {
+    let pod = observed.pods.get(&survivor);
+    if pod.is_some_and(|it| it.wal_commit == WalCommitProgress::BehindDatabase) {
+        return Some(advice_for_wal_behind_database(&desired.identity, (survivor, id)));
+    }
     let why = obstacle(observed, survivor).filter(|_| progress.stage != WalCommitStage::Skipped)?;
     let message = format!("the member's write-ahead log cannot be committed ({why})");
     let is_overdue = now.duration_since(progress.failing_since?) >= WAL_COMMIT_TIMEOUT;
@@ -146,8 +153,8 @@ pub(super) fn advice_for_obstacle(
     Some(match approval_to_skip(observed).filter(|_| may_skip) {
         Some(skip) => RecoveryAdvice {
             message: format!(
-                "{message}. Remove the cause. Otherwise, the last writes that the member has \
-                 stored may be lost. To accept that, run {}",
+                "{message}. The recovery waits until init container {COMMIT_WAL_CONTAINER} can \
+                 run. To recover without it, which may lose the member's last writes, run {}",
                 skip.kubectl_command(&desired.identity)
             ),
             options: vec![

@@ -1,8 +1,8 @@
-//! The options that restore a new cluster from the database file of a learner, a former member or an external member.
+//! The options that restore a new cluster from the database file of a member, a former member or an external member.
 
 use super::{
     deleted_pvc::{SAVE_DATA_FIRST_HINT, option_to_restore_saved_file},
-    render::{RecoveryOption, Step},
+    render::{Advice, RecoveryAdvice, RecoveryOption, Step},
 };
 use crate::{
     api::Need,
@@ -81,6 +81,23 @@ pub(super) fn option_to_restore_from_external_member(
         [Step::Manual(step.to_owned())],
     );
     Some(option.with_actions([action]))
+}
+
+/// The advice for a survivor whose database has applied entries that its write-ahead log lacks.
+pub(in crate::plan) fn advice_for_wal_behind_database(
+    identity: &ClusterIdentity,
+    (ordinal, id): (u32, u64),
+) -> RecoveryAdvice {
+    let member = identity.member_name(ordinal);
+    let problem = "its database has applied entries that its write-ahead log lacks, so etcd would \
+        skip new writes";
+    let option = RecoveryOption::new(
+        format!("restore the database file of {member}"),
+        format!("writes that had not reached {member} will be lost"),
+        database_restore_steps(identity, ordinal, id),
+    );
+    let options = vec![option.with_actions([Need::RestoredCopy.action_for(member)])];
+    Advice { problem: vec![problem.to_owned()], only_if: None, options }.render()
 }
 
 /// Returns the steps that restore the database file of member `id` from the PVC with this ordinal.

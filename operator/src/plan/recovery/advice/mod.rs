@@ -12,6 +12,7 @@ mod survivor;
 mod total_loss;
 mod unresponsive;
 
+pub(in crate::plan) use database_file::advice_for_wal_behind_database;
 pub(in crate::plan) use deleted_pvc::{
     SAVE_DATA_FIRST_HINT, advice_for_deleted_pvc, advice_for_saving_member_data,
 };
