@@ -135,6 +135,14 @@ fn why_replacement_must_wait(
             let left = outdated_volumes::voters_with_outdated_pvc(cluster).count();
             Some(Waiting::VolumeReplacement { left, why })
         }
+        Departure::CannotRestart if !claim_template::may_replace_serving_members(cluster) => {
+            let why = format!(
+                "no node that can mount the volume of {} fits its new pod, and no member is \
+                 replaced during a NOSPACE alarm, a fence or a migration",
+                member()
+            );
+            Some(Waiting::NoRoom { member: desired.identity.member_name(desired.size), why })
+        }
         Departure::CannotRestart => {
             let why = rollout::describe_wait_before_disruption(cluster, &[])?;
             let left = observed.restart_room.values().filter(|it| **it == RestartRoom::Missing);

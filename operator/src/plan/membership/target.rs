@@ -215,7 +215,10 @@ fn voter_that_cannot_restart<'a>(
             && (!observed.is_fleet_rollout || observed.pods.get(ordinal).is_some_and(|it| it.restart_asked))
     });
     let next = next_to_replace(cluster, voters)?;
-    claim_template::may_replace_serving_members(cluster).then(|| Departure::CannotRestart.of(next))
+    // Even if no spare may join, its pod asks an autoscaler for a node.
+    let may_go_on = claim_template::may_replace_serving_members(cluster)
+        || !cluster.members.contains_key(&desired.size);
+    may_go_on.then(|| Departure::CannotRestart.of(next))
 }
 
 fn voter_with_outdated_pvc<'a>(
