@@ -14,6 +14,7 @@ const FREE_PLACES_REFRESH_INTERVALS: (Duration, Duration) =
 
 /// The operator watches neither nodes nor the pods of other workloads.
 const RESTART_ROOM_REFRESH_INTERVAL: Duration = Duration::from_secs(30);
+const RESTART_ROOM_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy)]
 pub(super) struct KnownRestartRoom {
@@ -69,19 +70,20 @@ impl ReconcileMemory {
     ) -> RestartRoom {
         let known = self.with_cluster_memory(cluster, |it| it.restart_room.get(&ordinal).copied());
         let is_fresh = |it: &KnownRestartRoom| {
-            it.inputs == inputs && it.read_at.elapsed() < RESTART_ROOM_REFRESH_INTERVAL
+            let interval = match it.room {
+                RestartRoom::Unread => RESTART_ROOM_RETRY_INTERVAL,
+                _ => RESTART_ROOM_REFRESH_INTERVAL,
+            };
+            it.inputs == inputs && it.read_at.elapsed() < interval
         };
         if let Some(known) = known.filter(is_fresh) {
             return known.room;
         }
-        let room = read.await;
-        if room == RestartRoom::Unread {
+        let room = match (read.await, known.map(|it| it.room)) {
             // A failed request must not undo a replacement that has begun.
-            return known
-                .map(|it| it.room)
-                .filter(|it| *it == RestartRoom::Missing)
-                .unwrap_or(room);
-        }
+            (RestartRoom::Unread, Some(RestartRoom::Missing)) => RestartRoom::Missing,
+            (room, _) => room,
+        };
         let known = KnownRestartRoom { inputs, read_at: Instant::now(), room };
         self.with_cluster_memory(cluster, |it| it.restart_room.insert(ordinal, known));
         room

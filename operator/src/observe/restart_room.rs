@@ -73,13 +73,18 @@ impl RestartRoomQuery<'_> {
         let pods = Api::<Pod>::namespaced(kube.clone(), &identity.namespace);
         let (node, pod) = tokio::try_join!(nodes.get(node), pods.get(&name))?;
         let current = pod.spec.unwrap_or_default();
-        if selects_node(next, &node) && !needs_more_room(next, &current) {
+        // A sidecar that admission has injected would hide an increase.
+        let (own, injected) =
+            current.containers.iter().cloned().partition(|it| has_container(next, &it.name));
+        let own = PodSpec { containers: own, init_containers: None, ..current.clone() };
+        if selects_node(next, &node) && !needs_more_room(next, &own) {
             return Ok(true);
         }
         // Admission can add tolerations and sidecars, and it resolves the priority.
         let admitted = admitted_pod_spec(kube, identity, self.set, self.ordinal).await;
         let priority = current.priority;
-        let next = admitted.unwrap_or_else(|| PodSpec { priority, ..next.clone() });
+        let containers = [next.containers.clone(), injected].concat();
+        let next = admitted.unwrap_or_else(|| PodSpec { priority, containers, ..next.clone() });
         let stays = selects_node(&next, &node)
             && (!needs_more_room(&next, &current) || self.fits_on(&next, &node).await?);
         Ok(stays || self.fits_on_another_node(&next, &node).await?)
@@ -118,6 +123,10 @@ impl RestartRoomQuery<'_> {
             || pod.metadata.namespace.as_ref() == Some(&identity.namespace)
                 && ordinal.is_some_and(|it| it == self.ordinal || it >= *size)
     }
+}
+
+fn has_container(pod: &PodSpec, name: &str) -> bool {
+    pod.containers.iter().any(|it| it.name == name)
 }
 
 fn needs_more_room(next: &PodSpec, current: &PodSpec) -> bool {

@@ -98,7 +98,9 @@ pub(super) fn repelled_pods(pod: &PodSpec) -> Vec<Selector> {
 
 /// Whether a pod in `namespace` fits on the node beside the `others`. It can preempt those with a lower priority.
 pub(super) fn fits_beside(pod: &PodSpec, namespace: &str, node: &Node, others: &[Pod]) -> bool {
-    let stays = |it: &PodSpec| it.priority.unwrap_or(0) >= pod.priority.unwrap_or(0);
+    let may_preempt = pod.preemption_policy.as_deref() != Some("Never");
+    let stays =
+        |it: &PodSpec| !may_preempt || it.priority.unwrap_or(0) >= pod.priority.unwrap_or(0);
     let others = || others.iter().filter(|it| it.spec.as_ref().is_some_and(stays));
     let has_enough = |resource| {
         let specs = others().filter_map(|it| it.spec.as_ref());

@@ -209,12 +209,15 @@ pub(super) fn term_matches_node(term: &NodeSelectorTerm, node: &impl Resource) -
 
 fn requirement_matches(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
     let mut values = requirement.values.iter().flatten();
+    let number = |text: Option<&str>| text?.parse::<i64>().ok();
+    let limit = number(values.clone().next().map(String::as_str));
     match requirement.operator.as_str() {
         "In" => value.is_some_and(|value| values.any(|it| it == value)),
         "NotIn" => value.is_none_or(|value| values.all(|it| it != value)),
         "Exists" => value.is_some(),
         "DoesNotExist" => value.is_none(),
-        // `Gt` and `Lt` are not used for volumes in practice. Assume a match, which is the safe answer.
+        "Gt" => number(value).zip(limit).is_some_and(|(it, limit)| it > limit),
+        "Lt" => number(value).zip(limit).is_some_and(|(it, limit)| it < limit),
         _ => true,
     }
 }
