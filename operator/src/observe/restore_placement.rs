@@ -50,7 +50,7 @@ pub(crate) async fn why_restore_pod_has_no_node(
         if !conditions.any(|it| it.type_ == "Ready" && it.status == "True") {
             return Ok(Some(format!(
                 "node {name} is not Ready, so pod {} could not stop and release its volume. Bring \
-                 the node back, or wait until that member has been replaced",
+                 the node back, or request the restore again once that member has been replaced",
                 identity.member_name(0)
             )));
         }

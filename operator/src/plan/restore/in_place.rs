@@ -343,7 +343,10 @@ fn plan_for_blocking_pod(desired: &Desired, observed: &Observed, now: Timestamp)
     }
     let name = desired.identity.member_name(*ordinal);
     let from = pod.node.as_ref().map(|node| format!(" from node {node}"));
-    let problem = format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default());
+    let mut problem = format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default());
+    if pod.node.is_some() && restore::is_deletion_overdue(pod.gone_by, now) {
+        problem.push_str(". If that node has failed, shut it down and delete its Node");
+    }
     let since = quorum_loss::unavailable_since(&observed.status);
     let lasts = since.is_some_and(|since| now.duration_since(since) >= POD_STOP_TIMEOUT);
     Some(with_abort_hint(restore::plan_for_restore_in_progress(None, Some(problem), lasts)))
