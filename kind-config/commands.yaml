@@ -23,6 +23,8 @@ uncut: >-
   for NODE in $NODES; do
   while docker exec "$NODE" iptables -w -D FORWARD -s "$FROM_IP" -d "$TO_IP" -m comment --comment "cut-$NAMESPACE" -j DROP;
   do :; done;
+  docker exec "$NODE" iptables -w -S FORWARD >/dev/null ||
+  [ "$(docker inspect -f '{{.State.Running}}' "$NODE")" = false ] || exit;
   done
 heal: >-
   for NODE in $NODES; do

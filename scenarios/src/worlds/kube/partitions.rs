@@ -48,7 +48,9 @@ impl Partitions {
     /// Repeats every cut, because a node that was off has lost its packet filter rules.
     pub(super) async fn cut_again(self) -> WorldResult {
         let (pods, links) = ((self.pods)(), self.faults.lock().cut_links());
-        for link in links {
+        let has_pod =
+            |(from, to): &(IpAddr, IpAddr)| pods.iter().any(|it| [*from, *to].contains(&it.1));
+        for link in links.into_iter().filter(has_pod) {
             self.run_for_link(HostFaultCommand::Cut, link, &pods).await?;
         }
         Ok(())
