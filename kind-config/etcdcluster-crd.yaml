@@ -1614,7 +1614,7 @@ spec:
               size:
                 description: >-
                   Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. If unset,
-                  a running cluster keeps its size. A number.
+                  3, or the last size if that is larger. A number.
                 type: integer
               storage:
                 description: Persistent storage of the members. An object.

@@ -85,7 +85,7 @@ pub const FENCED_ANNOTATION: &str = "etcd.etcd.io/fenced";
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdClusterSpec {
-    /// Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. If unset, a running cluster keeps its size.
+    /// Number of members, 0 to 9. 0 stops the cluster and keeps its volumes. If unset, 3, or the last size if that is larger.
     #[serde(default = "default_size")]
     #[schemars(range(min = 0, max = 9))]
     pub size: u32,
@@ -298,7 +298,7 @@ impl DesiredStateFingerprint {
     }
 }
 
-fn default_size() -> u32 {
+pub(crate) fn default_size() -> u32 {
     3
 }
 

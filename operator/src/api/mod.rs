@@ -60,14 +60,14 @@ pub use backup_options::{BackupOptions, Compression, Continuous, Keep};
 pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
-pub(crate) use cluster::{DEFAULT_IMAGE, DesiredStateFingerprint, MAX_CLUSTER_SIZE};
+pub(crate) use cluster::{DEFAULT_IMAGE, DesiredStateFingerprint, MAX_CLUSTER_SIZE, default_size};
 pub use cluster::{EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, PAUSED_ANNOTATION};
 pub(crate) use conditions::CERTIFICATES_VALID;
 pub use conditions::{AVAILABLE, BACKED_UP, DEGRADED, MEMBERS_SPREAD, PROGRESSING, READY};
 pub(crate) use conditions::{
     BOOTSTRAP_SOURCE_PENDING, REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT,
     REASON_QUORUM_LOST, REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
-    SPLIT_BRAIN,
+    REASON_UP_TO_DATE, SPLIT_BRAIN,
 };
 pub use defragmentation::Defragmentation;
 pub use encryption::Encryption;

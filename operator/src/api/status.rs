@@ -10,8 +10,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AVAILABLE, BackupStatus, FailureTolerance, MembershipChange, PlannedRestart,
-    REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy, TlsStatus, schema,
+    AVAILABLE, BackupStatus, FailureTolerance, MembershipChange, PROGRESSING, PlannedRestart,
+    REASON_BOOTSTRAPPING, REASON_UP_TO_DATE, RestoreStatus, RetentionPolicy, TlsStatus, schema,
 };
 
 /// Observed state of the etcd cluster.
@@ -182,6 +182,12 @@ impl EtcdClusterStatus {
     pub(crate) fn reports_quorum(&self) -> bool {
         let mut available = self.conditions.iter().filter(|it| it.type_ == AVAILABLE);
         available.any(|it| it.status == "True" || it.reason == Self::NO_ENDPOINTS)
+    }
+
+    /// Whether the operator has nothing left to do for this generation of the spec.
+    pub(crate) fn is_up_to_date(&self, generation: Option<i64>) -> bool {
+        let mut progressing = self.conditions.iter().filter(|it| it.type_ == PROGRESSING);
+        progressing.any(|it| it.reason == REASON_UP_TO_DATE && it.observed_generation == generation)
     }
 
     /// Returns the `Available` condition if it says that etcd itself does not serve requests.

@@ -13,7 +13,7 @@ use super::working_image::WorkingImage;
 use crate::{
     api::{
         DEFAULT_IMAGE, DEFAULT_REPLACE_MEMBER_AFTER, EtcdCluster, TlsMode, TlsOptions,
-        parse_replace_member_after, version::EtcdVersion,
+        default_size, parse_replace_member_after, version::EtcdVersion,
     },
     k8s::spec_filter::is_within_spec_limits,
     resources::member_annotation::{PVC_MEMBER_IDENTITY_ANNOTATION, PvcMemberAnnotation},
@@ -72,8 +72,12 @@ pub(super) fn fill_omitted_fields(
         values.remove("clientService.spec.loadBalancerSourceRanges");
     }
     forget_replaced_tls_settings(cluster, &mut values);
-    // Unlike a long delay, a short one protects nothing.
-    values.retain(|path, value| path != "replaceMemberAfter" || is_longer_than_default(value));
+    // A short delay or a small size protects nothing, and removing it must undo a wrong edit.
+    values.retain(|path, value| match path.as_str() {
+        "replaceMemberAfter" => is_longer_than_default(value),
+        "size" => value.as_u64() > Some(default_size().into()),
+        _ => true,
+    });
     let mut dormant = KeptValues::new();
     if spec.contains_key("backup") {
         forget_replaced_s3_encryption(spec, &mut values);

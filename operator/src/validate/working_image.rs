@@ -22,12 +22,13 @@ impl WorkingImage {
         Some(Self { image: field("image")?, version: field("version")? })
     }
 
-    /// Whether all pods of `set` have this image, and at least one is ready.
-    pub(super) fn is_run_by(&self, set: &StatefulSet) -> bool {
+    /// Whether all pods of `set` have this image, and at least one is ready. `is_settled` says that the operator has
+    /// finished its rollout. A pod that was steered to a node never counts as updated.
+    pub(super) fn is_run_by(&self, set: &StatefulSet, is_settled: bool) -> bool {
         let is_rolled_out = set.status.as_ref().is_some_and(|it| {
-            it.observed_generation == set.metadata.generation
-                && it.updated_replicas == Some(it.replicas)
-                && it.ready_replicas > Some(0)
+            let is_updated = it.observed_generation == set.metadata.generation
+                && it.updated_replicas == Some(it.replicas);
+            (is_updated || is_settled) && it.ready_replicas > Some(0)
         });
         let pod = set.spec.as_ref().and_then(|it| it.template.spec.as_ref());
         let etcd = pod.and_then(|it| it.containers.iter().find(|it| it.name == ETCD_CONTAINER));

@@ -67,8 +67,7 @@ pub(super) fn with_effective_spec(cluster: &Value, stateful_set: &Value) -> Valu
         ("tls", &tls),
         ("version", &record["spec"]["version"]),
         ("version", &status["version"]),
-        ("size", &record["spec"]["size"]),
-        ("size", &json!(3)),
+        ("size", &json!(record["spec"]["size"].as_u64().unwrap_or_default().max(3))),
     ];
     let kept = record.items("/kept").iter().filter_map(Value::as_str);
     let kept = kept.filter_map(|it| Some((it, json_path::get(&record["spec"], it)?)));

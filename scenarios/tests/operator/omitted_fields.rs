@@ -41,6 +41,35 @@ fn an_omitted_size_stays_until_the_cluster_is_scaled() {
 }
 
 #[test]
+fn removing_a_size_below_the_default_undoes_it() {
+    simulate(1, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create(1).await;
+        stage.until_settled(1).await;
+        stage.edit(json!({"size": null})).await;
+        stage.until_settled(3).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn an_omitted_image_stays_after_the_stateful_set_was_recreated() {
+    simulate(1, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create_with(json!({"size": 3, "version": IMAGE_VERSION})).await;
+        stage.until_settled(3).await;
+        let mirror = "quay.io/coreos/etcd";
+        stage.edit(json!({"image": mirror, "storage": {"size": "512Mi"}})).await;
+        sleep(2 * REACTION_PERIOD).await;
+        stage.edit(json!({"image": null})).await;
+        sleep(REACTION_PERIOD).await;
+        let image = image_of_first_member(&stage).await.unwrap();
+        assert!(image.starts_with(mirror), "{image}");
+    })
+    .unwrap();
+}
+
+#[test]
 fn an_omitted_image_is_the_last_one_that_the_members_ran() {
     simulate(2, async |simulation| {
         let stage = Stage::set(&simulation).await;

@@ -18,7 +18,7 @@ use crate::{
     api::{
         BACKED_UP, EtcdClusterStatus, PAUSED_ANNOTATION, Phase, REASON_BOOTSTRAPPING,
         REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST, REASON_RESTORE_REJECTED,
-        REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, SPLIT_BRAIN,
+        REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, REASON_UP_TO_DATE, SPLIT_BRAIN,
     },
     backup,
     error::abbreviate,
@@ -271,7 +271,9 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
         (ActionOutcome::Nothing, Some(waiting)) => busy(waiting.reason(), waiting.to_string()),
         (ActionOutcome::Nothing, None) => match &plan.action {
             Some(it) => busy(it.event_reason(), format!("about to {}", it.describe(identity))),
-            None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
+            None => {
+                new_condition(PROGRESSING, false, REASON_UP_TO_DATE, "the cluster matches its spec")
+            }
         },
     }
 }

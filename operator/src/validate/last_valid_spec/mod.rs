@@ -69,8 +69,10 @@ impl StoredLastValidSpec {
         }
         // A kept image has run, even if the StatefulSet that recorded that was deleted.
         let was_kept = stored.ran.is_none() && stored.kept_fields().iter().any(|it| it == "image");
-        let image =
-            WorkingImage::from_spec(&stored.spec).filter(|it| was_kept || it.is_run_by(set));
+        let is_settled =
+            cluster.status.as_ref().is_some_and(|it| it.is_up_to_date(stored.generation));
+        let image = WorkingImage::from_spec(&stored.spec)
+            .filter(|it| was_kept || it.is_run_by(set, is_settled));
         stored.ran = image.or(stored.ran).filter(|it| it.image != DEFAULT_IMAGE);
         Some(stored)
     }
