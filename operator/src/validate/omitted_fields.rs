@@ -155,7 +155,10 @@ fn values_from_last_spec(
     values
 }
 
-fn values_from_volumes(cluster: &EtcdCluster, claims: &[PersistentVolumeClaim]) -> KeptValues {
+pub(super) fn values_from_volumes(
+    cluster: &EtcdCluster,
+    claims: &[PersistentVolumeClaim],
+) -> KeptValues {
     let annotation = |key| claims.iter().filter_map(move |it| it.annotations().get(key));
     let data: Vec<PvcMemberAnnotation> =
         annotation(PVC_MEMBER_IDENTITY_ANNOTATION).filter_map(|it| it.parse().ok()).collect();

@@ -16,7 +16,7 @@ use super::{
     Desired, InvalidSpec, cluster_identity,
     omitted_fields::{
         KEPT_VALUES_ANNOTATION, KeptValues, SettingsInEffect, describe_kept_fields,
-        fill_omitted_fields, find_field,
+        fill_omitted_fields, find_field, values_from_volumes,
     },
     pruned_fields::{
         explain_conflict, explain_policy_violation, pruned_fields_message, restore_pruned_fields,
@@ -317,13 +317,17 @@ pub(crate) struct SpecForBackups<'a> {
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
-    read_claims: impl FnOnce(&ClusterIdentity) -> Vec<PersistentVolumeClaim>,
+    read_claims: impl Fn(&ClusterIdentity) -> Vec<PersistentVolumeClaim>,
     policy: &TenantPolicy,
 ) -> SpecForBackups<'a> {
-    let Ok(followed) = resolve_valid_spec(cluster, set, read_claims, policy) else {
+    let Ok(followed) = resolve_valid_spec(cluster, set, &read_claims, policy) else {
         let encryption = cluster.spec.backup.as_ref().and_then(|it| it.encryption.clone());
-        let cluster = Cow::Owned(without_settings_invalid_for_backups(cluster));
-        return SpecForBackups { cluster, may_prune: false, encryption };
+        let claims = cluster_identity(cluster, DEFAULT_DOMAIN).map(|it| read_claims(&it));
+        let kept = values_from_volumes(cluster, &claims.unwrap_or_default());
+        let mut cluster = without_settings_invalid_for_backups(cluster);
+        cluster.spec.encryption_unclear |=
+            encryption.is_none() && kept.contains_key("backup.encryption");
+        return SpecForBackups { cluster: Cow::Owned(cluster), may_prune: false, encryption };
     };
     let encryption = followed.backup_encryption();
     SpecForBackups { cluster: followed.cluster, may_prune: followed.may_prune, encryption }

@@ -407,6 +407,20 @@ fn only_a_cluster_without_data_gets_tls_by_default() {
     assert_eq!(spec_after_edit(json!({}), &json!({"size": 5})).get("tls"), None);
 }
 
+#[test]
+fn an_invalid_spec_without_a_stateful_set_suspends_backups_whose_encryption_it_omits() {
+    let invalid = cluster(2, json!({"size": 11}));
+    let is_suspended = |kept: Value| {
+        let claim =
+            json!({"metadata": {"annotations": {KEPT_VALUES_ANNOTATION: kept.to_string()}}});
+        let read = |_: &_| vec![serde_json::from_value(claim.clone()).expect("a PVC")];
+        let in_effect = super::spec_for_backups(&invalid, None, read, &TenantPolicy::default());
+        in_effect.cluster.spec.encryption_unclear
+    };
+    assert!(is_suspended(json!({"backup.encryption": {"recipients": [RECIPIENT]}})));
+    assert!(!is_suspended(json!({})));
+}
+
 /// An earlier release restores the fields that the record lists as `lost`, whatever the generation.
 #[test]
 fn the_record_keeps_an_earlier_release_from_turning_tls_off() {
