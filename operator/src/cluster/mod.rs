@@ -4,3 +4,4 @@ pub mod defaults;
 pub mod desired;
 pub mod identity;
 pub(crate) mod quorum;
+pub(crate) mod restart_room;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::PoisonError, time::Duration};
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
-use crate::{api::EtcdCluster, observe::RestartRoom};
+use crate::{api::EtcdCluster, cluster::restart_room::RestartRoom};
 
 /// A node does not move, but an administrator may label it late.
 const ZONE_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);

@@ -59,6 +59,7 @@ use crate::{
     tls::CertificatesState,
 };
 
+pub use crate::cluster::restart_room::RestartRoom;
 pub(crate) use admission::dry_run_pod_and_claim_admission;
 pub use backups::{
     ObservedBackupState,
@@ -109,7 +110,6 @@ pub(crate) use packed::ObjectCompressor;
 pub(crate) use predecessor::{approved_predecessor_uid, uid_of_cluster_that_left};
 pub(crate) use queries::advice_for_unbound_pvc;
 pub use restart_marks::RestartMarks;
-pub use restart_room::RestartRoom;
 pub(crate) use restart_room::RestartRoomQuery;
 pub(crate) use restore_placement::why_restore_pod_has_no_node;
 pub(crate) use retained_claims::claims_of_last_members;

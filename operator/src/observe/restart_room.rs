@@ -16,20 +16,10 @@ use super::{
     scheduling::{SCHEDULED_RESOURCES, fits_beside, repelled_pods, selects_node, total_request},
     volume_topology::node_affinity_terms,
 };
-use crate::cluster::desired::Desired;
+use crate::cluster::{desired::Desired, restart_room::RestartRoom};
 
 /// Each node costs a list of its pods. Among more nodes than this, one probably has room.
 const MAX_NODES_WITH_LISTED_PODS: usize = 16;
-
-/// Whether a node would take the pod that replaces a member's current pod.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestartRoom {
-    Available,
-    /// No node that can mount the member's volume accepts the pod and has room for it.
-    Missing,
-    /// A request to the API server failed, or the restart is not due yet.
-    Unread,
-}
 
 impl Observed {
     /// Returns the ordinals of the pods that have run, and that a rolling restart would replace.
