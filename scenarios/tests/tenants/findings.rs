@@ -8,7 +8,7 @@ use simulator::world::{Operator, operator_options};
 use tokio::time::sleep;
 
 use super::fleet::{
-    BACKUP, CLUSTER, Fleet, Key, Kind, NETWORK_POLICY, SERVICE, STATEFUL_SET, joining_spec,
+    BACKUP, CLUSTER, Fleet, Key, Kind, NETWORK_POLICY, POD, SERVICE, STATEFUL_SET, joining_spec,
     metric_value, simulate_fleet,
 };
 
@@ -268,7 +268,7 @@ async fn halt_rollout(fleet: &Fleet, size: usize) -> Operator {
     let operator = fleet.start_operator(operator_options());
     fleet.start_clusters(&[SHOP], json!({"size": size})).await;
     fleet.start_clusters(&[NEIGHBOUR], json!({"size": 1})).await;
-    fleet.set_scheduling_blocked(true);
+    fleet.pods.set_registry_down(true);
     fleet.outdate_pods(SHOP);
     operator.restart(operator_options());
     fleet.until("a member is restarted", || fleet.outdated_pod_count(SHOP) < size).await;
@@ -288,7 +288,9 @@ fn a_restarted_member_that_stays_down_halts_the_rollout_until_it_recovers() {
         let _operator = halt_rollout(fleet, 1).await;
         sleep(Duration::from_secs(60)).await;
         assert!(fleet.has_outdated_pod(NEIGHBOUR));
-        fleet.set_scheduling_blocked(false);
+        fleet.pods.set_registry_down(false);
+        // A new pod has no back-off for the image.
+        fleet.delete(POD, (SHOP.0, "shop-0"));
         fleet.until("the rollout resumes", || !fleet.has_outdated_pod(NEIGHBOUR)).await;
     });
 }

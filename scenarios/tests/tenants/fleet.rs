@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
     kubernetes::api::{DeleteOptions, Resource},
+    runtime::SimRuntime,
     world::{Operator, SimWorld, World, WorldOptions},
 };
 use tokio::time::{Instant, sleep};
@@ -37,6 +38,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(crate) struct Fleet {
     pub world: World,
+    pub pods: SimRuntime,
 }
 
 /// Runs `test` in a new world that has the CRDs, and no operator yet.
@@ -47,7 +49,7 @@ pub(crate) fn simulate_fleet(test: impl AsyncFnOnce(&Fleet) + Send) {
         let sim = SimWorld::start(&simulation, WorldOptions::new(simulation.seed), Vec::new());
         let sim = sim.await.expect("the world starts");
         sim.world.install_crds().expect("the CRDs are valid");
-        let fleet = Fleet { world: sim.world.clone() };
+        let fleet = Fleet { world: sim.world.clone(), pods: sim.pods.clone() };
         test(&fleet).await;
     });
     run.expect("the simulation is deterministic");

@@ -136,14 +136,14 @@ fn the_rollout_restarts_as_many_clusters_at_once_as_its_width_allows() {
         let waiting = || CLUSTERS.iter().filter(|it| fleet.has_outdated_pod(**it)).count();
 
         // A restarted member stays pending, so its cluster keeps the slot.
-        fleet.set_scheduling_blocked(true);
+        fleet.pods.set_registry_down(true);
         for cluster in CLUSTERS {
             fleet.outdate_pods(cluster);
         }
         fleet.until("two clusters have restarted", || waiting() <= 1).await;
         sleep(Duration::from_secs(60)).await;
         assert_eq!(waiting(), 1);
-        fleet.set_scheduling_blocked(false);
+        fleet.pods.set_registry_down(false);
         fleet.until("the last cluster has restarted", || waiting() == 0).await;
     });
 }
