@@ -305,7 +305,7 @@ impl fmt::Display for RestartReason {
             Self::HeldBack => {
                 "its container was killed, and a new pod avoids the kubelet's restart back-off"
             }
-            Self::Displacing => "it may have taken the node that a voter needs",
+            Self::Displacing => "it may have taken the node that a member needs",
             Self::NodeUnreachable => "it belongs to a removed member, and its node is unreachable",
             Self::DatabaseFull => "the database is full, and a new pod may have a higher quota or a later patch release",
             Self::Stranded => "it has had no leader for too long",

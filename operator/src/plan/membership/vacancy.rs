@@ -19,7 +19,7 @@ use crate::{
     observe::{ClaimView, DroppedMemberDataRetention, PodView, VolumeReachability},
     plan::{
         Action, ClusterWithKnownMembers, RestartReason, Waiting,
-        pods::{displacing_pod, fence, restart, rollout, template},
+        pods::{displacing_pod, fence, restart, rollout},
         storage::outdated_volumes,
         text::trim_full_stop,
     },
@@ -72,7 +72,8 @@ pub(super) fn is_blank(
         is_unused
             && !pod.terminating
             && failed_node_of(pod, now).is_none()
-            && !template::differs_from_stateful_set_template(observed, pod)
+            // Also before the StatefulSet controller has seen a change, or lowering the replicas would undo itself.
+            && observed.stateful_set.as_ref().is_none_or(|it| it.template == pod.template)
     };
     observed.pods.get(&ordinal).is_none_or(is_pod_blank)
         && observed
@@ -110,16 +111,23 @@ pub(super) fn has_candidate_run(
         && cluster.observed.pods.get(&ordinal).is_some_and(PodView::has_run)
 }
 
-/// Recreates the pod of a vacancy between two members, which no number of replicas can remove.
+/// Recreates the pod of a vacancy between two members, which no number of replicas can remove, or the pod of another
+/// such vacancy that keeps it from a node.
 pub(super) fn restart_unsuitable_candidate(
     cluster: &ClusterWithKnownMembers<'_>,
     target: &Target<'_>,
     now: Timestamp,
 ) -> Option<Action> {
     let ordinal = candidate(cluster, target).filter(|it| cluster.highest_ordinal() > Some(*it))?;
-    let is_due = !cluster.is_pod_terminating(ordinal) && !is_blank(cluster, ordinal, now);
-    restart::action_to_restart_pod(cluster.observed, ordinal, RestartReason::EarlierMember)
-        .filter(|_| is_due)
+    let observed = cluster.observed;
+    observed.stateful_set.as_ref().filter(|it| it.up_to_date)?;
+    if is_blank(cluster, ordinal, now) {
+        let has_precedence = |it| it == ordinal || cluster.members.contains_key(&it);
+        // The restart guard protects a deleted PVC that still matters.
+        return displacing_pod::restart_pod_on_node_of(observed, has_precedence, |_| true, now);
+    }
+    restart::action_to_restart_pod(observed, ordinal, RestartReason::EarlierMember)
+        .filter(|_| !cluster.is_pod_terminating(ordinal))
 }
 
 /// Returns why no learner can be added at the free `ordinal` now.

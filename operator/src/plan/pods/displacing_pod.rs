@@ -43,17 +43,28 @@ pub(in crate::plan) fn restart_pod_on_node_of_voter(
     is_voter: impl Fn(u32) -> bool,
     now: Timestamp,
 ) -> Option<Action> {
-    let (voters, others): (Vec<_>, Vec<_>) = observed.pods.iter().partition(|it| is_voter(*it.0));
+    restart_pod_on_node_of(observed, is_voter, |it| observed.is_pvc_intact(it), now)
+}
+
+/// Restarts a pod that may have the node of a pod with precedence.
+pub(in crate::plan) fn restart_pod_on_node_of(
+    observed: &Observed,
+    has_precedence: impl Fn(u32) -> bool,
+    may_restart: impl Fn(u32) -> bool,
+    now: Timestamp,
+) -> Option<Action> {
+    let (first, others): (Vec<_>, Vec<_>) =
+        observed.pods.iter().partition(|it| has_precedence(*it.0));
     let has_waited = |pod: &PodView| {
         pod.created.is_some_and(|it| now.duration_since(it) >= SCHEDULER_BACKOFF_PERIOD)
     };
-    let (_, displaced) = voters.iter().find(|(_, pod)| {
+    let (_, displaced) = first.iter().find(|(_, pod)| {
         pod.is_blocked_by_anti_affinity() || pod.lacks_resources() && has_waited(pod)
     })?;
     let (ordinal, _) = others.into_iter().find(|(ordinal, pod)| {
         let is_due =
             pod.created < displaced.created || is_suspect(pod, displaced) && has_waited(pod);
-        pod.node.is_some() && is_due && !pod.terminating && observed.is_pvc_intact(**ordinal)
+        pod.node.is_some() && is_due && !pod.terminating && may_restart(**ordinal)
     })?;
     action_to_restart_pod(observed, *ordinal, RestartReason::Displacing)
 }
