@@ -55,10 +55,9 @@ async fn a_voter_or_a_learner_continues_alone_and_takes_new_members() {
                 join_learner(&release, &second, (&mut client, ports.1), snapshot_count).await;
             drop((voter, learner));
             for (data, ports) in [(first, ports), (second, learner_ports)] {
-                let applied = read_consistent_index(&data.to_string_lossy()).await;
-                let applied = applied.expect("a database");
-                assert!((1..100).contains(&applied), "entry {applied}");
-                force_new_cluster(&data, applied).expect("a valid log");
+                let dir = data.to_string_lossy();
+                let applied = async || read_consistent_index(&dir).await.expect("a database");
+                force_new_cluster(&data, applied().await).expect("a valid log");
                 drop(EtcdProcess::start_with(&release, &data, ports, &[]).await);
                 let alone = EtcdProcess::start_with(&release, &data, ports, &[]).await;
                 let mut client = alone.client(None).await;
@@ -68,6 +67,10 @@ async fn a_voter_or_a_learner_continues_alone_and_takes_new_members() {
                 assert!(matches!(members.members(), [only] if !only.is_learner()), "{members:?}");
                 let new = data.with_extension("new");
                 join_learner(&release, &new, (&mut client, ports.1), snapshot_count).await;
+                // A defragmentation commits the database's last batch.
+                client.defragment().await.expect("a defragmentation");
+                drop(alone);
+                assert!((KEYS as u64..100).contains(&applied().await));
             }
         }
     }
