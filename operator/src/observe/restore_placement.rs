@@ -1,6 +1,6 @@
 //! Finds out whether the pod of an in-place restore will find a node, before the members stop to make room for it.
 //!
-//! What other pods request, and rules about other pods, are not considered. Most of those pods are the members.
+//! The check ignores the resource requests of other pods and inter-pod affinity, because most of those pods are the members.
 
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, PodSpec};
 use kube::{Api, Client};

@@ -11,8 +11,8 @@ use crate::{
 /// Sorts `copies` so that the best one to start from comes first. `ordinal_of` returns the ordinal of a copy's PVC.
 ///
 /// Committed entries form one sequence, so the running member with the most has all that the others have, whatever its
-/// term. Nobody has read the remaining copies. Of those, an original PVC precedes a recreated one, which may be older,
-/// and a volume that can be mounted precedes one that may not. Then comes the one that was tried least recently.
+/// term. The operator knows no Raft index for the remaining copies. Of those, an original PVC precedes a recreated one,
+/// which may be older, and a volume that can be mounted precedes one that may not. Then comes the least recently tried.
 pub(in crate::plan) fn sort_best_copy_first<T>(
     desired: &Desired,
     observed: &Observed,
