@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
@@ -38,10 +39,29 @@ type result struct {
 	acknowledged []string
 }
 
+// newDialer returns the manual's dialer, which reconnects without DNS while the Service keeps its address.
+func newDialer() func(context.Context, string) (net.Conn, error) {
+	var resolved sync.Map
+	dialer := net.Dialer{Timeout: 2 * time.Second}
+	return func(ctx context.Context, name string) (net.Conn, error) {
+		if address, ok := resolved.Load(name); ok {
+			if conn, err := dialer.DialContext(ctx, "tcp", address.(string)); err == nil {
+				return conn, nil
+			}
+		}
+		conn, err := dialer.DialContext(ctx, "tcp", name)
+		if err == nil {
+			resolved.Store(name, conn.RemoteAddr().String())
+		}
+		return conn, err
+	}
+}
+
 func connect() *clientv3.Client {
 	config := clientv3.Config{Endpoints: strings.Split(*endpoints, ","), DialTimeout: *timeout, Logger: zap.NewNop()}
 	// The keepalive that the manual asks for.
 	config.DialKeepAliveTime, config.DialKeepAliveTimeout = 10*time.Second, 3*time.Second
+	config.DialOptions = []grpc.DialOption{grpc.WithContextDialer(newDialer())}
 	config.Username, config.Password, _ = strings.Cut(*user, ":")
 	if *certs != "" {
 		files := transport.TLSInfo{
