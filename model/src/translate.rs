@@ -339,6 +339,7 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
         uid: format!("pod-{slot}"),
         revision: "1".into(),
         ip: (seen.pod != Pod::Pending).then(|| "10.0.0.1".into()),
+        node: (seen.pod != Pod::Pending).then(|| format!("node-{slot}")),
         created: Some(last_change_time(view)),
         terminating: seen.pod == Pod::Ending,
         running,

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use model::placement::{PlacementBounds, VolumeTopology, search_placements};
 use operator::{
     observe::Observed,
-    plan::{Action, Plan, PreferredPlace, RemovalReason, plan},
+    plan::{Action, Plan, PreferredPlace, RemovalReason, Waiting, plan},
     validate::Desired,
 };
 
@@ -79,9 +79,14 @@ fn a_planner_that_does_not_steer_is_caught() {
 }
 
 #[test]
-fn a_planner_that_keeps_a_learner_without_room_or_a_dead_voter_is_caught() {
-    let broken = broken_rule(FULL_NODES, |it| without_removal(it, RemovalReason::NoRoom));
-    assert!(broken.contains("stuck"), "{broken}");
+fn a_planner_that_adds_a_member_without_room_or_keeps_a_dead_voter_is_caught() {
+    let broken = broken_rule(FULL_NODES, |plan| match plan.waiting {
+        Some(Waiting::CandidatePending { .. }) => {
+            Plan { action: Some(Action::AddLearner { ordinal: 3 }), ..plan }
+        }
+        _ => plan,
+    });
+    assert!(broken.contains("before it has a node"), "{broken}");
     let broken = broken_rule(FREE_NODE, |it| without_removal(it, RemovalReason::Down));
     assert!(broken.contains("stuck"), "{broken}");
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use operator::{api::EtcdClusterStatus, plan::PreferredPlace};
 
 use super::{PlacementBounds, VolumeTopology};
@@ -78,6 +78,9 @@ pub(super) struct Cluster {
 
 /// Five members, a spare and a candidate.
 const ORDINALS: usize = 7;
+
+/// How long the kubelet takes to restart a container that had no configuration file.
+const RESTART_BACKOFF_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 impl Slot {
     fn next_id(&mut self, ordinal: usize, kind: usize) -> u64 {
@@ -182,6 +185,13 @@ impl Cluster {
         slot.pod.take_if(|it| it.deleted.is_some() && !is_on_dead_node);
         let is_mounted = slot.node().is_some();
         slot.claim.take_if(|it| it.is_deleted && !is_mounted);
+        let is_restart_due = slot.pod.as_ref().is_some_and(|it| {
+            it.container == Container::ExitedNoConfig
+                && self.now.duration_since(it.created) >= RESTART_BACKOFF_PERIOD
+        });
+        if let Some(node) = node.filter(|_| is_restart_due && !is_on_dead_node) {
+            self.bind(ordinal, node);
+        }
         if ordinal < self.replicas {
             self.create_pod(ordinal);
         }

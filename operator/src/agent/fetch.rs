@@ -2,7 +2,7 @@
 //! member's volume. `etcdutl` then builds the data directory from the prepared snapshot.
 //!
 //! Invariants: the download must match the checksum in the backup's manifest. The prepared snapshot ends with the
-//! checksum that `etcdutl` expects. Only the marker of an in-place restore is written to the backup store. Nothing on
+//! checksum that `etcdutl` expects. Nothing is written to the backup store. Nothing on
 //! the volume is deleted until the prepared snapshot is complete.
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::{
     packing::DecryptionKeys,
     protocol::{AgentSuccessMessage, RestoredRevisionAndTime},
     raw_snapshot,
-    restore_marker::{check_state_is_not_discarded, mark_in_place_restore},
+    restore_marker::check_state_is_not_discarded,
     selection::BackupAndLogToRestore,
     snapshot::{SnapshotError, VerifiedSnapshot},
     staging::{FETCHED_SNAPSHOT_FILE, download_log_files, download_to_staging, rewrite_snapshot},
@@ -35,7 +35,6 @@ pub(super) async fn fetch_and_prepare_restore(
     if let Some(cluster) = &job.cluster {
         let (backup, reached) = fetch_cluster_backup(job, cluster, &staging, context).await?;
         let done = check_db_fits_quota_then_clear_data_dirs(job, backup, &staging, context).await?;
-        mark_in_place_restore(job, context).await;
         return Ok(AgentSuccessMessage { done, reached: Some(reached) });
     }
     let to = match job.to {

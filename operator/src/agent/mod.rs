@@ -85,10 +85,26 @@ pub enum AgentCommand {
     Follow(ArchiveChangeLogJob),
     /// Download a backup and prepare it for a restore.
     Fetch(FetchJob),
+    /// Record in a backup store that an in-place restore has discarded the cluster's latest state.
+    Mark(MarkRestoreJob),
     /// Copy a stopped member's data directory, so that a temporary etcd can read it.
     Copy(CopyDataDirJob),
     /// Mark all entries of a write-ahead log as committed, so that force-new-cluster keeps them.
     CommitWal(CommitWalJob),
+}
+
+/// Arguments for leaving the marker of an in-place restore.
+#[derive(Args, Clone, Debug)]
+pub struct MarkRestoreJob {
+    /// The backup store, as JSON in the format of an EtcdCluster's `spec.backup.store`.
+    #[arg(long, value_parser = parse_json::<Store>)]
+    pub store: Store,
+    /// The cluster, as NAMESPACE/NAME/UID.
+    #[arg(long)]
+    pub cluster: ClusterPathInStore,
+    /// Revision at which the restored cluster starts.
+    #[arg(long)]
+    pub begin_at: i64,
 }
 
 /// Arguments for copying a stopped member's data directory.
@@ -271,16 +287,11 @@ pub struct FetchJob {
     /// The new member's data directory on the volume. Its contents are deleted.
     #[arg(long)]
     pub data_dir: String,
-    /// Old data directory to delete, to free space for the restore; may be repeated. Its data must already be backed
-    /// up.
+    /// Old data directory to delete, to free space for the restore; may be repeated. Its data must be in a backup.
     #[arg(long)]
     pub backed_up: Vec<String>,
-    /// The cluster that is restored in place, as NAMESPACE/NAME/UID. The agent records in that cluster's folder of the
-    /// store that the data before --begin-at is discarded.
-    #[arg(long, requires = "replaces")]
-    pub in_place_of: Option<ClusterPathInStore>,
     /// ID of the etcd cluster whose data an in-place restore replaces, in hexadecimal.
-    #[arg(long, requires = "in_place_of")]
+    #[arg(long)]
     pub replaces: Option<String>,
     /// ID of an etcd cluster whose data an in-place restore has discarded, in hexadecimal; may be repeated. Fail if the
     /// latest state is that cluster's.
@@ -324,7 +335,7 @@ pub(crate) enum AgentError {
     /// Taking a full backup failed.
     #[error(transparent)]
     Backup(#[from] backup_error::BackupError),
-    /// Fetching a backup or copying a data directory failed.
+    /// Fetching a backup, copying a data directory or leaving a marker failed.
     #[error(transparent)]
     Fetch(#[from] fetch_error::BackupFetchError),
     /// Archiving the change log failed.
@@ -400,6 +411,10 @@ impl AgentCommand {
             Self::Backup(job) => backup::run_backup(job, context).await?.into(),
             Self::Fetch(job) => fetch::fetch_and_prepare_restore(job, context).await?,
             Self::Copy(job) => data_dir::copy_data_dir_to_staging(job, context).await?.into(),
+            Self::Mark(job) => {
+                restore_marker::mark_in_place_restore(job, context).await?;
+                return Ok(None);
+            }
             Self::CommitWal(job) => {
                 job.run().await?;
                 return Ok(None);

@@ -8,19 +8,16 @@
 //!   marker was written.
 //! - A marker's name has neither a manifest's nor a snapshot's suffix, so earlier releases ignore it.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use tracing::warn;
 
 use super::{
-    AgentContext, BackupManifest, FetchJob, catalog::history_id_of, fetch_error::BackupFetchError,
-    selection::BackupAndLogToRestore, store::open_store,
+    AgentContext, BackupManifest, FetchJob, MarkRestoreJob, catalog::history_id_of,
+    fetch_error::BackupFetchError, selection::BackupAndLogToRestore, store::open_store,
 };
 use crate::error::error_chain_to_string;
-
-/// The members are stopped while the marker is written, so the restore does not wait for all of the store's retries.
-const MARKER_UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A file with this suffix lifts the marker of the same name, in a store that denies deletion.
 const CANCELLED_SUFFIX: &str = "-cancelled";
@@ -94,26 +91,15 @@ pub(super) async fn lift_markers(
     }
 }
 
-/// Leaves a marker if `job` is an in-place restore that discards data in the store. A failure is only logged, because a
-/// full or read-only store must not block a restore. The operator keeps its own record, for `--discarded`.
-pub(super) async fn mark_in_place_restore(job: &FetchJob, context: &AgentContext) {
-    let (Some(cluster), Some(first_revision)) = (&job.in_place_of, job.begin_at) else { return };
-    if job.is_for_latest_state() {
-        return;
-    }
-    let folder = cluster.directory_in_store(job.store.prefix());
-    let name = format!("restore-{first_revision}-{}", context.clock.now().as_second());
-    let upload = async {
-        let store = open_store(&job.store, &folder, context).await;
-        let store: Arc<dyn ObjectStore> = store.map_err(|it| error_chain_to_string(&it))?;
-        let stored = store.put(&folder.clone().join(name), "in-place restore\n".into()).await;
-        stored.map(drop).map_err(|it| error_chain_to_string(&it))
-    };
-    let uploaded = tokio::time::timeout(MARKER_UPLOAD_TIMEOUT, upload).await;
-    if let Err(error) = uploaded.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
-        warn!(%error, "failed to record the restore in the store. Until the next backup, its latest \
-            state is the discarded one");
-    }
+pub(super) async fn mark_in_place_restore(
+    job: &MarkRestoreJob,
+    context: &AgentContext,
+) -> Result<(), BackupFetchError> {
+    let folder = job.cluster.directory_in_store(job.store.prefix());
+    let store = open_store(&job.store, &folder, context).await?;
+    let file = folder.join(format!("restore-{}-{}", job.begin_at, context.clock.now().as_second()));
+    let stored = store.put(&file, "in-place restore\n".into()).await;
+    stored.map(drop).map_err(|error| BackupFetchError::Write(file.to_string(), error))
 }
 
 /// Fails if `found` is the latest state, but an in-place restore has discarded it. If `job` replaces the very etcd
@@ -148,7 +134,7 @@ mod tests {
         production_http_client,
     };
 
-    const IN_PLACE: &str = "--in-place-of shop/demo/u --replaces 7 --begin-at 1000";
+    const IN_PLACE: &str = "--replaces 7";
 
     fn fetch_job(flags: &str) -> FetchJob {
         let common = r#"fetch --cluster shop/demo --store {"volume":{"claimName":"c"}}"#;
@@ -158,13 +144,16 @@ mod tests {
         FetchJob::from_arg_matches(&matches).expect("a job")
     }
 
-    /// Returns a store in which a fetch with `flags` has run.
-    async fn store_after_fetch(flags: &str) -> Arc<dyn ObjectStore> {
+    async fn new_store(is_marked: bool) -> Arc<dyn ObjectStore> {
         let http = production_http_client(&BTreeMap::new()).expect("a client");
         let (store, mut context) = (memory_store(), agent_context(http, BTreeMap::new()));
         let mounted = Arc::clone(&store);
         context.folder = Arc::new(move |_| Ok(Arc::clone(&mounted)));
-        mark_in_place_restore(&fetch_job(flags), &context).await;
+        if is_marked {
+            let cluster = "shop/demo/u".parse().expect("a name");
+            let job = MarkRestoreJob { store: fetch_job("").store, cluster, begin_at: 1000 };
+            mark_in_place_restore(&job, &context).await.expect("a marker");
+        }
         store
     }
 
@@ -186,20 +175,17 @@ mod tests {
 
     #[tokio::test]
     async fn the_latest_state_is_not_restored_after_an_in_place_restore_discarded_it() {
-        let named = format!("{IN_PLACE} --from old");
-        let named = named.as_str();
-        for (first, revision, second, expected, case) in [
-            (named, 10, "", false, "no backup since"),
-            (named, 10, "--in-place-of shop/demo/u --replaces 8", false, "restored again"),
-            (named, 1000, "", true, "restored data was backed up"),
-            (named, 10, IN_PLACE, true, "cancelled, and restored in place"),
-            (IN_PLACE, 10, "", true, "the latest state was restored"),
-            ("--from old --begin-at 1000", 10, "", true, "a new cluster was restored"),
-            ("", 10, "--discarded 7", false, "no marker, but the operator has a record"),
-            ("", 10, "--discarded 7 --from b", true, "the user wants the discarded data"),
-            ("", 10, "--discarded 6", true, "an earlier cluster's data was discarded"),
+        for (is_marked, revision, second, expected, case) in [
+            (true, 10, "", false, "no backup since"),
+            (true, 10, "--replaces 8", false, "restored again"),
+            (true, 1000, "", true, "restored data was backed up"),
+            (true, 10, IN_PLACE, true, "cancelled, and restored in place"),
+            (false, 10, "", true, "nothing was discarded"),
+            (false, 10, "--discarded 7", false, "no marker, but the operator has a record"),
+            (false, 10, "--discarded 7 --from b", true, "the user wants the discarded data"),
+            (false, 10, "--discarded 6", true, "an earlier cluster's data was discarded"),
         ] {
-            let store = store_after_fetch(first).await;
+            let store = new_store(is_marked).await;
             put_backup(&store, revision).await;
             assert_eq!(can_restore_latest(&store, second).await, expected, "{case}");
         }
@@ -212,7 +198,7 @@ mod tests {
             (1000, false, 1, "the user may delete this backup"),
             (1000, true, 0, "retention keeps a backup of the restored data"),
         ] {
-            let store = store_after_fetch(&format!("{IN_PLACE} --from old")).await;
+            let store = new_store(true).await;
             let markers = list_markers(&store, &cluster_dir()).await;
             let backup = BackupManifest { scheduled, ..put_backup(&store, revision).await };
             lift_markers(&store, &markers, &backup).await;

@@ -244,8 +244,7 @@ impl ReconcileRound<'_> {
         {
             *source = Err(why);
         }
-        objects.observed.restore_pod_obstacle =
-            self.executor().why_restore_pod_could_not_run(&objects.observed).await;
+        self.executor().check_restore_pod(&mut objects.observed).await;
         let archiver = self.executor().desired_archiver_pod(&objects.observed);
         if let Some(backups) = &mut objects.observed.backups {
             backups.log.made_from = archiver.as_ref().and_then(read_pod_hash_annotation);

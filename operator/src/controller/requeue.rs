@@ -10,11 +10,11 @@ use tokio::time::Instant;
 
 use super::reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextReconcileTiming, ReconcileRound};
 use crate::{
-    etcd::EtcdCallError,
+    etcd::{EtcdCallError, VOTER_CONNECTED_BEFORE_ADD_PERIOD},
     execute::{ActionDeferralReason, ActionOutcome},
     memory::MIN_SERVING_LABEL_REWRITE_INTERVAL,
     observe::Observed,
-    plan::{EmptyClusterBootstrapStep, Plan},
+    plan::{EmptyClusterBootstrapStep, MIN_VOTER_UPTIME_FOR_NEW_POD, Plan, Waiting},
     report,
 };
 
@@ -116,17 +116,18 @@ impl ReconcileRound<'_> {
             (ActionOutcome::Nothing, Some(waiting)) => waiting.reason().to_owned(),
         };
         let pause = context.memory.next_backoff_delay(self.cluster, what, longest);
-        let too_young = matches!(
-            outcome,
-            ActionOutcome::NotNow {
-                why: ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster),
-                ..
-            }
-        );
-        if !too_young {
-            return NextReconcileTiming::In(pause);
-        }
-        let left = time_until_etcd_allows_member_add(observed, context.backend.clock.now());
+        let uptime = match (outcome, &plan.waiting) {
+            (
+                ActionOutcome::NotNow {
+                    why: ActionDeferralReason::Etcd(EtcdCallError::UnhealthyCluster),
+                    ..
+                },
+                _,
+            ) => VOTER_CONNECTED_BEFORE_ADD_PERIOD,
+            (_, Some(Waiting::CandidatePending { .. })) => MIN_VOTER_UPTIME_FOR_NEW_POD,
+            _ => return NextReconcileTiming::In(pause),
+        };
+        let left = time_until_voters_have_run_for(uptime, observed, context.backend.clock.now());
         if !left.is_zero() {
             // This wait is expected, so it must not lengthen the delay between the retries that follow it.
             context.memory.reset_backoff(self.cluster);
@@ -183,16 +184,13 @@ impl ReconcileRound<'_> {
     }
 }
 
-/// How long every voter must have been connected before etcd allows adding a member (`isConnectedFullySince` in etcd's
-/// `server.go`).
-const VOTER_CONNECTED_BEFORE_ADD_PERIOD: SignedDuration = SignedDuration::from_secs(5);
-
-fn time_until_etcd_allows_member_add(observed: &Observed, now: Timestamp) -> Duration {
+fn time_until_voters_have_run_for(
+    uptime: SignedDuration,
+    observed: &Observed,
+    now: Timestamp,
+) -> Duration {
     let youngest = observed.newest_responding_voter().and_then(|(pod, _)| pod.started);
     // A node's clock may be ahead.
-    let left = youngest.map(|started| {
-        VOTER_CONNECTED_BEFORE_ADD_PERIOD
-            .min(VOTER_CONNECTED_BEFORE_ADD_PERIOD - now.duration_since(started))
-    });
+    let left = youngest.map(|started| uptime.min(uptime - now.duration_since(started)));
     left.and_then(|left| Duration::try_from(left).ok()).unwrap_or_default()
 }

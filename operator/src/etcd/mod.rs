@@ -24,6 +24,11 @@ pub(crate) use failure::LOGIN_REQUIRED_MESSAGE;
 
 use crate::api::version::EtcdVersion;
 
+/// How long every voter must have been connected before etcd allows adding a member (`HealthInterval` and
+/// `isConnectedFullySince` in etcd's `server.go`).
+pub(crate) const VOTER_CONNECTED_BEFORE_ADD_PERIOD: jiff::SignedDuration =
+    jiff::SignedDuration::from_secs(5);
+
 /// Timeout for calls that should return almost at once, such as `Status`, a single-key read or a leadership transfer.
 pub(crate) const FAST_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.

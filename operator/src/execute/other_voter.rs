@@ -13,21 +13,18 @@
 
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::{ActionDeferralReason, Executor};
 use crate::{
-    etcd::EtcdCallError,
+    etcd::{EtcdCallError, VOTER_CONNECTED_BEFORE_ADD_PERIOD},
     observe::{MemberEndpoint, Membership, Observed, PodView, voters_inactive_at_leader},
     plan::Action,
 };
 
 /// How long to wait for the leader's metrics. A longer wait would cost more than the retry saves.
 const LEADER_METRICS_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// etcd's `HealthInterval`.
-const REQUIRED_CONNECTION_AGE: SignedDuration = SignedDuration::from_secs(5);
 
 impl Executor<'_> {
     /// Sends `action` to another voter if it adds or removes a member, and `first_result` is etcd's "unhealthy cluster".
@@ -65,7 +62,8 @@ impl Executor<'_> {
 
 /// A connection is no older than its process. Clock skew can only delay the addition until the leader accepts it.
 fn can_have_old_connections(pod: &PodView, now: Timestamp) -> bool {
-    pod.started.is_none_or(|started| now.duration_since(started) >= REQUIRED_CONNECTION_AGE)
+    pod.started
+        .is_none_or(|started| now.duration_since(started) >= VOTER_CONNECTED_BEFORE_ADD_PERIOD)
 }
 
 /// Returns the pod of the newest voter, unless it is the leader, which was asked first. Returns `None` if any voter

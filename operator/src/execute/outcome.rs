@@ -49,10 +49,11 @@ pub enum ActionDeferralReason {
          to replace the member"
     )]
     Unproven { claim: String, pod: String, namespace: String },
-    /// The member's node is cordoned, so a replacement pod might be unschedulable.
+    /// The member's node takes no new pods, so a replacement pod might be unschedulable.
     #[error(
-        "the pod's node {0} is cordoned, and a new pod might find no other node to run on. The \
-         member keeps running for now. To proceed, uncordon the node, or drain it to evict the pod"
+        "the pod's node {0} is cordoned or under resource pressure, and a new pod might find no \
+         other node to run on. The member keeps running for now. To proceed, uncordon or relieve \
+         the node, or drain it to evict the pod"
     )]
     NodeClosed(String),
     /// The PodDisruptionBudget currently allows no eviction.

@@ -16,7 +16,8 @@ use super::{ActionDeferralReason, Executor, WriteFailed, new_write_error};
 use crate::{
     k8s::object::NamespacedResource,
     observe::{
-        Observed, VolumeReachability, lookup_volume_reachability, member_ids_approved_for_removal,
+        Observed, VolumeReachability, is_cordoned_or_under_pressure, lookup_volume_reachability,
+        member_ids_approved_for_removal,
     },
     plan::{DataLossEvidence, Plan, Precondition},
     resources::FIELD_MANAGER,
@@ -254,12 +255,11 @@ impl Executor<'_> {
             && version.is_none_or(|seen| now.as_deref() == Some(seen))
     }
 
-    /// Checks that the node is not cordoned. Passes if the node cannot be read, for example without RBAC permission.
+    /// Checks that the node takes new pods. Passes if the node cannot be read, for example without RBAC permission.
     async fn check_node_schedulable(&self, node: String) -> Result<(), ActionDeferralReason> {
         let nodes: Api<Node> = Api::all(self.backend.kube.clone());
-        let is_closed = nodes.get_opt(&node).await.is_ok_and(|found| {
-            found.is_some_and(|it| it.spec.is_some_and(|spec| spec.unschedulable == Some(true)))
-        });
+        let found = nodes.get_opt(&node).await.ok().flatten();
+        let is_closed = found.is_some_and(|it| is_cordoned_or_under_pressure(&it, self.desired));
         if is_closed { Err(ActionDeferralReason::NodeClosed(node)) } else { Ok(()) }
     }
 

@@ -187,6 +187,11 @@ impl ObjectCaches {
         views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
 
+    pub(super) fn cached_restore_pod(&self, identity: &ClusterIdentity) -> Option<Arc<Pod>> {
+        let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace);
+        pod.filter(|it| views::is_owned_by_cluster(&**it, identity))
+    }
+
     /// Returns the state of the restore pod. The state is `Failed` if a spec edit has made the pod's result unusable:
     /// the pod restores other data than `source`, writes an outdated peer URL, or bootstraps another etcd version.
     pub(crate) fn observe_restore_pod(
@@ -196,8 +201,8 @@ impl ObjectCaches {
         now: Timestamp,
     ) -> Option<AgentPod> {
         let identity = &desired.identity;
-        let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
-        let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
+        let pod = self.cached_restore_pod(identity)?;
+        let mut view = agent_pod_view(&pod);
         view.mark_stuck_if_not_started_in_time(&pod, now);
         let url = pod.annotations().get(PEER_URL_ANNOTATION);
         let change = if url.is_some_and(|url| *url != identity.peer_url(0)) {

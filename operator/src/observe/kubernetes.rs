@@ -29,7 +29,8 @@ use crate::{
         members_receiving_snapshot,
     },
     resources::{
-        backup::agent_pod::restore_pod_name, member_annotation::AUTH_ALREADY_ENABLED_ANNOTATION,
+        backup::agent_pod::{MARKER_POD_SUFFIXES, restore_pod_name},
+        member_annotation::AUTH_ALREADY_ENABLED_ANNOTATION,
         seed_pod::seed_pod_name,
     },
 };
@@ -87,15 +88,9 @@ impl KubernetesObserver<'_> {
         observed.backup_under_test = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backup_running = self.stores.is_backup_running(identity);
         observed.unschedulable_backup_pod = stores.latest_backups.find_unschedulable_pod(identity);
-        let Self { cluster, desired, has_image, .. } = *self;
+        let Self { cluster, has_image, .. } = *self;
         observed.lacks_agent_image = !has_image;
-        let resolver = RestoreRequestResolver { kube, stores, cluster, desired, has_image };
-        (observed.restore, observed.restore_request) =
-            resolver.observe_requested_restore(observed, now).await;
-        if observed.restore.is_none() {
-            let name = restore_pod_name(identity);
-            observed.leftover_restore_pod = self.stores.agent_pod(&name, identity);
-        }
+        self.observe_restore(observed, now).await;
         let is_continuous = |it: &ObservedBackupState| it.options.continuous.is_some();
         if !observed.backups.as_ref().is_some_and(is_continuous) {
             observed.leftover_log_archiver = self.stores.archiver_pod(identity);
@@ -122,6 +117,19 @@ impl KubernetesObserver<'_> {
         }
         observe_volumes(kube, &identity.namespace, observed, now).await;
         Ok(is_admitted)
+    }
+
+    async fn observe_restore(&self, observed: &mut Observed, now: Timestamp) {
+        let Self { stores, cluster, desired, has_image, .. } = *self;
+        let (kube, identity) = (&self.backend.kube, &desired.identity);
+        let resolver = RestoreRequestResolver { kube, stores, cluster, desired, has_image };
+        (observed.restore, observed.restore_request) =
+            resolver.observe_requested_restore(observed, now).await;
+        if observed.restore.is_none() {
+            observed.leftover_restore_pod = stores.agent_pod(&restore_pod_name(identity), identity);
+        }
+        let names = MARKER_POD_SUFFIXES.iter().map(|it| format!("{}{it}", identity.name));
+        observed.marker_pods = names.filter_map(|it| stores.agent_pod(&it, identity)).collect();
     }
 
     /// Checks with a dry run whether the API server would accept the missing member pods. A rejection is recorded in

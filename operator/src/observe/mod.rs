@@ -69,6 +69,7 @@ pub use backups::{
     drills::DrillCluster,
     latest_backup::LatestBackupTracker,
     pre_restore_backup::PreRestoreBackupProgress,
+    preparation::{PreparedData, RestorePreparation},
     restores::{InPlaceRestoreRequest, RestoreView},
 };
 pub(crate) use backups::{
@@ -113,6 +114,7 @@ pub use restart_marks::RestartMarks;
 pub(crate) use restart_room::RestartRoomQuery;
 pub(crate) use restore_placement::why_restore_pod_has_no_node;
 pub(crate) use retained_claims::claims_of_last_members;
+pub(crate) use scheduling::is_cordoned_or_under_pressure;
 pub use seeds::DataDirSeedPodView;
 pub use unowned::{DeletedClusterWithRetainedPvcs, UnownedObject};
 pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
@@ -217,6 +219,8 @@ pub struct Observed {
     pub backup_under_test: Option<String>,
     /// A leftover restore pod, if no restore is requested any more.
     pub leftover_restore_pod: Option<AgentPod>,
+    /// The pods that leave the markers of an in-place restore in the backup stores.
+    pub marker_pods: Vec<AgentPod>,
     /// A leftover log archiver pod, if continuous backup is no longer needed.
     pub leftover_log_archiver: Option<LogArchiverPodView>,
     /// The state of the cluster's certificates, if it uses TLS.
@@ -419,6 +423,8 @@ pub struct ClaimView {
     pub home: VolumeReachability,
     /// How the data on this PVC is kept. Set only if its member was dropped in a recovery from quorum loss.
     pub kept: Option<DroppedMemberDataRetention>,
+    /// Name of the backup that a restore has begun to write to this PVC, but has not finished.
+    pub restoring: Option<String>,
     /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.

@@ -40,8 +40,8 @@ use crate::{
         stateful_set::{
             BACKED_UP_DATA_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION,
             ORIGINAL_STORAGE_REQUEST_ANNOTATION, REPLACED_BYTES_ANNOTATION,
-            REPLACED_CLUSTER_ID_ANNOTATION, RESTORED_BACKUP_NAME_ANNOTATION,
-            RETAIN_PVC_ANNOTATION_VALUE,
+            REPLACED_CLUSTER_ID_ANNOTATION, RESTORE_IN_PROGRESS_ANNOTATION,
+            RESTORED_BACKUP_NAME_ANNOTATION, RETAIN_PVC_ANNOTATION_VALUE,
         },
         tls,
         wal_commit::{COMMIT_WAL_CONTAINER, COMMITS_WAL_ANNOTATION},
@@ -204,6 +204,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         // `Lost` means that the PVC's volume no longer exists.
         home: if phase == Some("Lost") { Gone } else { Unknown },
         owned: is_owned_by_cluster(claim, identity),
+        restoring: annotations.get(RESTORE_IN_PROGRESS_ANNOTATION).cloned(),
         restored: annotations.get(RESTORED_BACKUP_NAME_ANNOTATION).cloned(),
         replaces: annotations.get(REPLACED_CLUSTER_ID_ANNOTATION).cloned(),
         replaced_bytes: annotations.get(REPLACED_BYTES_ANNOTATION).and_then(|it| it.parse().ok()),

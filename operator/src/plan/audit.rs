@@ -84,6 +84,9 @@ pub enum AuditFinding {
          without the user's approval"
     )]
     TakesTheMajority(u64),
+    /// The plan adds a member whose pod has no node, or whose PVC has no volume.
+    #[error("the plan adds member {0} before it has a node and a volume")]
+    AddedWithoutPlace(u32),
     /// The plan deletes the PVC of a current member.
     #[error("the plan deletes the PVC of member {0}, which is still in the cluster")]
     MembersVolume(u32),
@@ -122,6 +125,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
                 urls.filter_map(|url| desired.identity.ordinal_of_url(url)).collect();
             findings.extend(check_every_member_keeps_pod(desired, observed, plan, &ordinals));
             findings.extend(check_no_member_pvc_is_deleted(plan, &ordinals));
+            findings.extend(check_new_member_has_place(observed, plan));
             findings.extend(check_pod_listens_on_new_peer_url(observed, plan));
             findings.extend(check_member_removal_keeps_quorum(observed, plan));
             findings.extend(check_restart_keeps_quorum(desired, observed, plan));
@@ -224,6 +228,15 @@ fn check_pod_listens_on_new_peer_url(observed: &Observed, plan: &Plan) -> Option
         PeerListenerTlsMode::Secure => !secure,
     };
     is_not_listening.then_some(AuditFinding::NoListener(ordinal))
+}
+
+fn check_new_member_has_place(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+    let Some(Action::AddLearner { ordinal }) = plan.action else { return None };
+    let objects = observed.pods.get(&ordinal).zip(observed.claims.get(&ordinal));
+    let has_place = objects.is_some_and(|(pod, claim)| {
+        claim.has_persistent_volume() && (pod.node.is_some() || claim.selected_node.is_some())
+    });
+    (!has_place).then_some(AuditFinding::AddedWithoutPlace(ordinal))
 }
 
 fn check_no_member_pvc_is_deleted(

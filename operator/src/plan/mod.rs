@@ -44,6 +44,7 @@ pub(crate) use membership::{
     learner::LEARNER_NO_PROGRESS_TIMEOUT,
     removal_backup::is_pre_removal_backup_due,
     split_brain::{SplitBrainVerdict, detect_split_brain, recorded_split_brain_condition},
+    vacancy::MIN_VOTER_UPTIME_FOR_NEW_POD,
 };
 use membership::{
     external_members, external_removal, last_copy, progress, split_brain, target, vacancy,
@@ -251,7 +252,7 @@ fn with_pod_repair_during_restore(
 /// why, in place of any other reason to wait.
 fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_for_membership_state(desired, observed, now);
-    match restore::in_place::pending_restore_wait_reason(desired, observed) {
+    match restore::in_place::pending_restore_wait_reason(desired, observed, now) {
         Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(names::RESTORE_IN_PLACE),
         None => plan,
     }

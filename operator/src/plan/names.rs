@@ -37,7 +37,7 @@ variant_names! {
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
     BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses, RemovalBeforeRollout,
     CorruptAlarm, ExternalClusterRecreated, OnlyEndpoint, DataDiffers, NoRoomForSpare, NoRoom,
-    Moving,
+    Moving, CandidatePending,
 }
 
 /// Defines name constants for the planner rules not in `PLANNER_RULES_BY_PRIORITY`. See

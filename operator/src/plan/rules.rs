@@ -138,6 +138,12 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
                 addition = Some((action, Some(name)));
             }
             action @ PlannerRuleOutcome::Act(_) => return (action, Some(name)),
+            // A restart would compete with the new pod. The wait is short, because it becomes `NoRoom`.
+            wait @ PlannerRuleOutcome::Wait(Waiting::CandidatePending { .. })
+                if !has_unhealthy_voter && !observed.has_nospace_alarm() =>
+            {
+                return (wait, Some(name));
+            }
             PlannerRuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),
             PlannerRuleOutcome::Settled => {}
         }

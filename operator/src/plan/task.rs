@@ -27,7 +27,17 @@ pub enum Task {
         uid: String,
         is_lost: bool,
     },
-    /// Delete the restore pod of a restore that was cancelled, or whose download is outdated.
+    /// Create the restore pod beside the first member, which keeps serving.
+    PrepareRestore {
+        pod: String,
+    },
+    /// Delete a marker pod or a restore pod without waiting for its kubelet.
+    ForceDeletePod {
+        pod: String,
+        uid: String,
+        why: String,
+    },
+    /// Delete the restore pod of a restore that was cancelled, or whose download has failed or is outdated.
     StopRestore {
         pod: String,
         uid: String,
@@ -93,7 +103,9 @@ impl BackupReason {
 impl Task {
     pub(super) fn affects_members(&self) -> bool {
         match self {
-            Self::StopRestore { .. } | Self::RefreshConfig { .. } => true,
+            Self::PrepareRestore { .. } | Self::StopRestore { .. } | Self::RefreshConfig { .. } => {
+                true
+            }
             Self::BackUp { why, .. } => !matches!(
                 why,
                 BackupReason::Schedule(_) | BackupReason::Log(_) | BackupReason::Restored
@@ -117,6 +129,8 @@ impl fmt::Display for Task {
                      or no longer needed"
                 )
             }
+            Self::PrepareRestore { pod } => write!(f, "create pod {pod} to prepare the restore"),
+            Self::ForceDeletePod { pod, why, .. } => write!(f, "force-delete pod {pod}: {why}"),
             Self::StopRestore { pod, .. } => {
                 write!(
                     f,

@@ -83,12 +83,13 @@ fn status_for_restore_in_progress(
     let phase = if is_aborted { RestorePhase::Reverting } else { RestorePhase::Restoring };
     let restore = RestoreStatus { phase, blocked_since: None, ..restore };
     let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
-    let reached = pod.and_then(|pod| match &pod.state {
-        AgentState::Succeeded { message } => {
-            serde_json::from_str::<AgentSuccessMessage>(message).ok()?.reached
-        }
-        _ => None,
-    });
+    let reached =
+        pod.filter(|_| !observed.must_restore_pod_run_again()).and_then(|pod| match &pod.state {
+            AgentState::Succeeded { message } => {
+                serde_json::from_str::<AgentSuccessMessage>(message).ok()?.reached
+            }
+            _ => None,
+        });
     match reached {
         Some(reached) => RestoreStatus {
             revision: Some(reached.revision),

@@ -33,9 +33,14 @@ pub(super) type KeptValues = BTreeMap<String, Value>;
 
 /// What an existing cluster runs with.
 pub(super) enum SettingsInEffect<'a> {
-    /// The last valid spec, those of its fields that were already omitted, the dormant values, and the last image that
-    /// has run.
-    Recorded(&'a Map<String, Value>, &'a [String], &'a KeptValues, Option<&'a WorkingImage>),
+    Recorded {
+        last_valid_spec: &'a Map<String, Value>,
+        /// The fields that were already omitted from it.
+        kept: &'a [String],
+        dormant: &'a KeptValues,
+        /// The last image that has run.
+        working: Option<&'a WorkingImage>,
+    },
     /// The cluster's own PVCs, or those that it adopts.
     OnVolumes(&'a [PersistentVolumeClaim]),
 }
@@ -50,9 +55,9 @@ pub(super) fn fill_omitted_fields(
 ) -> (KeptValues, KeptValues) {
     let omitted = &cluster.spec.omitted.0;
     let mut values = match in_effect {
-        SettingsInEffect::Recorded(last, kept, dormant, working) => {
+        SettingsInEffect::Recorded { last_valid_spec, kept, dormant, working } => {
             let mut values = KeptValues::clone(dormant);
-            values.extend(values_from_last_spec(cluster, last, kept));
+            values.extend(values_from_last_spec(cluster, last_valid_spec, kept));
             let kept_version = values.get("version").filter(|_| omitted.contains(&"version"));
             let version = kept_version.cloned().unwrap_or_else(|| json!(cluster.spec.version));
             let image = working.map_or(DEFAULT_IMAGE, |it| it.for_version(&version));

@@ -31,24 +31,28 @@ fn a_volume_that_is_being_deleted_still_holds_a_copy() {
     check(
         "want 1 on 3.5.21 bootstrapped
          demo-0 leader outdated
-         claim 0 gone",
-        "1 pods, 1 configs, add member 1 as learner",
+         claim 0 gone
+         candidate 1",
+        "2 pods, 1 configs, add member 1 as learner",
     );
     check(
         "want 3 on 3.5.21 bootstrapped
          pod 0
          claim 0 gone
-         demo-1 voter
+         demo-1 voter old
          claim 1 gone
-         demo-2 leader
+         demo-2 leader old
          claim 2 gone",
-        "3 pods, 2 configs, add member 0 as learner",
+        "3 pods, 2 configs, restart the pod of member 0: the pod was created for an earlier member with the same name",
     );
 }
 
 #[test]
 fn member_with_a_deleted_pvc_is_removed_after_its_replacement_joins() {
-    third("demo-2 voter\n claim 2 gone", "3 pods, 3 configs, add member 3 as learner");
+    third(
+        "demo-2 voter\n claim 2 gone\n candidate 3",
+        "4 pods, 3 configs, add member 3 as learner",
+    );
     third(
         "demo-2 voter\n claim 2 gone\n demo-3 learner",
         "4 pods, 4 configs, nothing to do; waits: LearnerStarting",
@@ -64,7 +68,7 @@ fn member_with_a_deleted_pvc_is_removed_after_its_replacement_joins() {
          demo-1 voter",
         "2 pods, 2 configs, move leadership from member 0 to member 1",
     );
-    third("demo-3 voter", "4 pods, 3 configs, add member 2 as learner");
+    third("demo-3 voter\n candidate 2", "4 pods, 3 configs, add member 2 as learner");
 }
 
 /// The image may be the only problem, and a new pod would start without the data.
@@ -364,6 +368,9 @@ fn volumes_left_by_a_recovery_are_retained() {
     for claim in observed.claims.values_mut() {
         claim.kept = Some(operator::observe::DroppedMemberDataRetention::Claim);
     }
+    let kept = observed.claims[&1].clone();
+    super::sketch::add_candidate(&mut observed, 1);
+    observed.claims.insert(1, kept);
     assert!(audited_plan_summary(&desired, &observed).contains("add member 1 as learner"));
 }
 
@@ -458,7 +465,7 @@ fn pvc_recreated_under_a_running_pod_is_not_recorded_as_its_volume() {
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
          demo-1 voter
-         demo-2 voter\n claim 2 other",
+         demo-2 voter\n claim 2 other\n candidate 3",
     );
     observed.claims.get_mut(&2).expect("a claim").created = Some(NOW);
     let plan = plan(&desired, &observed, NOW);
@@ -514,7 +521,10 @@ fn a_cluster_stops_once_its_data_outlives_its_pods() {
         let (desired, observed) = read(&format!("want 0 on 3.5.21 bootstrapped\n {members}"));
         assert_eq!(audited_plan_summary(&desired, &observed), expected, "{members}");
     };
-    stop("demo-0 leader\n claim 0 gone", "1 pods, 1 configs, add member 1 as learner");
+    stop(
+        "demo-0 leader\n claim 0 gone\n candidate 1",
+        "2 pods, 1 configs, add member 1 as learner",
+    );
     stop(
         "demo-0 leader\n claim 0 gone\n demo-1 voter",
         "2 pods, 2 configs, move leadership from member 0 to member 1",

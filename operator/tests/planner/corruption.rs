@@ -83,7 +83,7 @@ fn a_dead_voter_can_be_scaled_away_once_the_corrupt_member_is_known() {
 
 #[test]
 fn voters_are_neither_added_nor_removed_during_an_inconclusive_alarm() {
-    for (size, more) in [(3, ""), (3, "demo-2 learner started"), (1, "")] {
+    for (size, more) in [(3, "candidate 2"), (3, "demo-2 learner started"), (1, "")] {
         let (desired, mut observed) = read(&format!(
             "want {size} on 3.5.26 bootstrapped\n demo-0 leader\n demo-1 voter\n {more}"
         ));

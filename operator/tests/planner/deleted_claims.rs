@@ -67,6 +67,7 @@ fn a_member_without_a_usable_claim_gets_a_replacement_once_the_api_server_confir
     for is_recreated in [false, true] {
         let (desired, mut observed) = read(THREE_MEMBERS);
         force_delete(&mut observed, is_recreated);
+        super::sketch::add_candidate(&mut observed, 3);
         let action = audited_action(&desired, &observed).expect("an action");
         assert_eq!(action, Action::AddLearner { ordinal: 3 });
         assert_eq!(
@@ -222,6 +223,7 @@ fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
         (None, [Task::RefreshConfig { .. }])
     ));
     observed.pods.get_mut(&0).expect("a pod").refreshed = true;
+    super::sketch::add_candidate(&mut observed, 1);
     assert_eq!(audited_action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
 }
 
@@ -532,6 +534,8 @@ fn a_removed_member_that_still_responds_does_not_count_as_a_durable_copy() {
 fn a_voters_volume_is_retained_before_the_pvc_of_a_learner_that_never_answered_is_deleted() {
     let (desired, mut observed) =
         read("want 1 on 3.5.21 bootstrapped\n demo-0 leader\n claim 0 gone\n claim 1");
+    observed.claims.get_mut(&1).expect("a PVC").created =
+        Some(NOW - jiff::SignedDuration::from_mins(1));
     let action = audited_action(&desired, &observed);
     assert!(matches!(action, Some(Action::KeepVolume { ordinal: 0, .. })), "{action:?}");
     observed.claims.get_mut(&0).expect("a PVC").kept = Some(DroppedMemberDataRetention::Volume);
@@ -592,6 +596,7 @@ fn the_last_copy_on_a_deleted_pvc_is_retained_before_a_drain_can_release_it() {
 
     let claim = observed.claims.get_mut(&0).expect("a PVC");
     (claim.kept, claim.volume) = (Some(DroppedMemberDataRetention::Volume), Some("pv".into()));
+    super::sketch::add_candidate(&mut observed, 1);
     assert_eq!(audited_action(&desired, &observed), Some(Action::AddLearner { ordinal: 1 }));
     assert_eq!(planned_status(&desired, &observed).kept_volumes, ["pv"]);
 }

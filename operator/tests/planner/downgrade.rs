@@ -111,7 +111,8 @@ fn downgrading_cluster_adds_one_learner_at_a_time() {
         demo-0 leader
         demo-1 voter
         demo-2 voter
-        demo-3 learner started behind";
+        demo-3 learner started behind
+        candidate 4";
     let (mut desired, observed) = downgrading_cluster(joins, "3.6.0");
     assert!(!describe_next_step(&desired, &observed).starts_with("add member 4"));
     desired.downgrade = None;

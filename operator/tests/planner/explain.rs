@@ -16,7 +16,8 @@ fn explain(text: &str) -> Explanation {
 fn it_shows_the_gate_and_the_next_step() {
     let text = explain(
         "want 3 on 3.5.21
-         demo-0 leader",
+         demo-0 leader
+         candidate 1",
     )
     .to_string();
     for line in [

@@ -21,7 +21,10 @@ const EXTERNAL_VOTER_DOWN: &str = "want 3 on 3.5.21 bootstrapped
 
 #[test]
 fn growth_waits_for_an_external_voter_that_the_leader_does_not_reach() {
-    check(EXTERNAL_VOTER_DOWN, "2 pods, 2 configs, add member 2 as learner");
+    check(
+        &format!("{EXTERNAL_VOTER_DOWN}\n candidate 2"),
+        "3 pods, 2 configs, add member 2 as learner",
+    );
 
     let (desired, mut observed) = read(EXTERNAL_VOTER_DOWN);
     observed.external_members.unreached.insert(0xe0);

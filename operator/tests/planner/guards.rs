@@ -161,7 +161,8 @@ fn learner_without_client_urls_times_out_in_a_joined_cluster() {
 #[test]
 fn a_second_learner_is_added_only_while_the_first_is_new() {
     let adds = |age: &str| {
-        let mut cluster = two_voters_with(&format!("demo-2 voter\n demo-3 learner started {age}"));
+        let mut cluster =
+            two_voters_with(&format!("demo-2 voter\n demo-3 learner started {age}\n candidate 4"));
         cluster.0.size = 5;
         matches!(audited_action(&cluster), Some(Action::AddLearner { .. }))
     };

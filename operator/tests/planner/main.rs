@@ -32,6 +32,7 @@ mod repair;
 mod report;
 mod restart;
 mod restore;
+mod restore_preparation;
 mod restore_request;
 mod restore_retention;
 mod restored_namespace;
@@ -112,7 +113,14 @@ fn once_formed_no_configuration_says_new() {
 
 #[test]
 fn growth_begins_with_a_learner() {
-    check("want 3 on 3.5.21\n demo-0 leader", "1 pods, 1 configs, add member 1 as learner");
+    check(
+        "want 3 on 3.5.21\n demo-0 leader",
+        "2 pods, 1 configs, nothing to do; waits: LearnerStarting",
+    );
+    check(
+        "want 3 on 3.5.21\n demo-0 leader\n candidate 1",
+        "2 pods, 1 configs, add member 1 as learner",
+    );
 }
 
 #[test]
@@ -146,8 +154,9 @@ fn from_3_6_on_a_second_learner_joins_the_first_once_that_has_started() {
     check(
         "want 3 on 3.6.16
          demo-0 leader
-         demo-1 learner started",
-        "2 pods, 2 configs, add member 2 as learner",
+         demo-1 learner started
+         candidate 2",
+        "3 pods, 2 configs, add member 2 as learner",
     );
     check(
         "want 3 on 3.6.16
@@ -166,12 +175,13 @@ fn a_first_learner_that_has_joined_and_is_silent_makes_way_for_the_second() {
              demo-0 leader
              demo-1 voter
              demo-2 voter
-             demo-3 learner",
+             demo-3 learner
+             candidate 4",
         );
         observed.pods.get_mut(&3).expect("a pod").joined = joined;
         print(&plan(&desired, &observed, NOW))
     };
-    assert_eq!(after_joining(true), "4 pods, 4 configs, add member 4 as learner");
+    assert_eq!(after_joining(true), "5 pods, 4 configs, add member 4 as learner");
     assert_eq!(after_joining(false), "4 pods, 4 configs, nothing to do; waits: LearnerStarting");
 }
 

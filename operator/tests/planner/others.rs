@@ -21,7 +21,7 @@ const THREE_EXTERNAL_VOTERS: &str = "
 #[test]
 fn joining_adds_one_learner_at_a_time() {
     let joined = format!("want 3 on 3.6.16 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}");
-    check(&joined, "0 pods, 0 configs, add member 0 as learner");
+    check(&format!("{joined}\n candidate 0"), "1 pods, 0 configs, add member 0 as learner");
     check(&format!("{joined}\n demo-0 learner started old"), "1 pods, 1 configs, promote member 0");
     check(
         &format!("{joined}\n demo-0 learner started"),
@@ -225,8 +225,9 @@ fn externally_added_members_are_tolerated() {
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
          demo-1 voter
-         other etcd0 voter",
-        "2 pods, 2 configs, add member 2 as learner",
+         other etcd0 voter
+         candidate 2",
+        "3 pods, 2 configs, add member 2 as learner",
     );
 }
 

@@ -141,6 +141,7 @@ fn a_learner_without_a_node_leaves_etcd_and_its_pod_waits() {
     let mut waiting = read(&THREE.replace("want 3", "want 5"));
     waiting.1.status.membership_change = late.1.status.membership_change;
     waiting.1.pods.insert(3, late.1.pods[&3].clone());
+    waiting.1.claims.insert(3, late.1.claims[&3].clone());
     assert_step(&waiting, "4 pods, 3 configs, nothing to do; waits: NoRoomForMember");
     assert_eq!(plan(&waiting.0, &waiting.1, NOW).protected_voters, 3);
 
@@ -149,7 +150,6 @@ fn a_learner_without_a_node_leaves_etcd_and_its_pod_waits() {
     assert_step(&restarting, "3 pods, 3 configs, restart the pod of member 1");
 
     waiting.1.pods.get_mut(&3).expect("a pod").node = Some("new".to_owned());
-    waiting.1.claims.insert(3, late.1.claims[&3].clone());
     assert_step(&waiting, "add member 3 as learner");
 }
 
@@ -233,7 +233,7 @@ fn a_refused_shrink_does_not_start_once_the_database_fits() {
         claim.requested = Some(Quantity("8Gi".to_owned()));
         (claim.capacity, claim.created_for) = (claim.requested.clone(), None);
     }
-    assert_step(&cluster, "add member 3 as learner");
+    assert_step(&cluster, "waits: LearnerStarting");
     let mut large = cluster.clone();
     large.1.reports.values_mut().flatten().for_each(|it| it.db_size = 1 << 30);
     cluster.1.status.refused_volume_size = status(&large).refused_volume_size;
@@ -254,4 +254,22 @@ fn during_a_drain_the_obstacles_on_other_nodes_release_no_edit() {
     };
     assert_eq!(repairs("4 Insufficient memory"), 2);
     assert_eq!(repairs("1 node(s) were unschedulable, 3 Insufficient memory"), 0);
+}
+
+#[test]
+fn a_new_member_joins_only_once_its_pod_has_a_node_and_a_volume() {
+    let mut cluster = read(&format!("{THREE}\n candidate 3").replace("want 3", "want 5"));
+    assert_step(&cluster, "add member 3 as learner");
+
+    cluster.1.claims.get_mut(&3).expect("a PVC").bound = false;
+    assert_step(&cluster, "4 pods, 3 configs, nothing to do; waits: LearnerStarting");
+
+    cluster.1.claims.get_mut(&3).expect("a PVC").bound = true;
+    let pod = cluster.1.pods.get_mut(&3).expect("a pod");
+    (pod.node, pod.not_running_reason) = (None, Some("Unschedulable: 0/3 nodes".to_owned()));
+    assert_step(&recorded(cluster.clone()), "nothing to do; waits: LearnerStarting");
+
+    let long_ago = Some(NOW - jiff::SignedDuration::from_secs(20));
+    cluster.1.pods.get_mut(&3).expect("a pod").created = long_ago;
+    assert_step(&recorded(cluster), "4 pods, 3 configs, nothing to do; waits: NoRoomForMember");
 }

@@ -313,8 +313,11 @@ fn every_rule_of_the_audit_on_repair_and_recovery_fires() {
     assert_eq!(found(&desired, &three, remove, None), [AuditFinding::Unproven(0x11)]);
 
     let add = Some(Action::AddLearner { ordinal: 1 });
-    let (_, forced) = read("want 3 on 3.5.21\n demo-0 leader recovery-1");
+    let (_, forced) = read("want 3 on 3.5.21\n demo-0 leader recovery-1\n candidate 1");
     assert!(matches!(found(&desired, &forced, add, None)[..], [AuditFinding::BesideForced(_)]));
+
+    let add = Some(Action::AddLearner { ordinal: 3 });
+    assert_eq!(found(&desired, &three, add, None), [AuditFinding::AddedWithoutPlace(3)]);
 
     let force = |desired: &Desired| {
         Some(member_config::config_file_with_force_new_cluster(desired, 0, 0x10, 1))

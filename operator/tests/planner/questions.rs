@@ -32,7 +32,8 @@ fn removing_a_healthy_member_rechecks_size_volumes_and_health() {
 fn adding_a_member_compares_the_data_of_the_voters() {
     let questions = next_action_preconditions(
         "want 3 on 3.5.21
-         demo-0 leader",
+         demo-0 leader
+         candidate 1",
     );
     assert_eq!(questions, ["the voters have the same data"]);
 }

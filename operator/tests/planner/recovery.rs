@@ -232,8 +232,9 @@ fn growth_begins_when_the_survivor_runs_without_the_flag() {
     check(
         "want 3 on 3.5.21 bootstrapped
          recovered 1
-         demo-0 leader",
-        "1 pods, 1 configs, add member 1 as learner",
+         demo-0 leader
+         candidate 1",
+        "2 pods, 1 configs, add member 1 as learner",
     );
 }
 

@@ -250,19 +250,19 @@ fn all_that_are_lost_go_before_any_is_added() {
 fn the_volume_of_a_removed_member_goes_then_a_learner_takes_its_place() {
     check(
         "want 3 on 3.5.21 bootstrapped
-         demo-0 leader
+         demo-0 leader old
          pod 1
          claim 1
-         demo-2 voter",
+         demo-2 voter old",
         "3 pods, 2 configs, delete the PVC of member 1",
     );
     check(
         "want 3 on 3.5.21 bootstrapped
-         demo-0 leader
+         demo-0 leader old
          pod 1
          claim 1 gone
-         demo-2 voter",
-        "3 pods, 2 configs, add member 1 as learner",
+         demo-2 voter old",
+        "3 pods, 2 configs, restart the pod of member 1: the pod was created for an earlier member with the same name",
     );
 }
 
@@ -277,7 +277,7 @@ fn a_volume_that_nobody_has_used_yet_waits_for_its_member() {
     );
     let plan_at = |observed: &_| print(&plan(&desired, observed, NOW));
     let pod = observed.pods.get_mut(&1).expect("a pod");
-    pod.created = Some(NOW);
+    (pod.created, pod.node) = (Some(NOW), Some("new".into()));
     let claim = observed.claims.get_mut(&1).expect("a claim");
     claim.created = Some(NOW);
     assert_eq!(plan_at(&observed), "3 pods, 2 configs, add member 1 as learner");
@@ -388,7 +388,8 @@ fn a_hole_is_filled_before_the_cluster_is_at_its_size() {
         "want 3 on 3.5.21 bootstrapped
          demo-0 leader
          demo-2 voter
-         demo-3 voter",
+         demo-3 voter
+         candidate 1",
         "4 pods, 3 configs, add member 1 as learner",
     );
 }

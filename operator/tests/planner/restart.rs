@@ -43,14 +43,14 @@ fn a_pod_whose_volume_went_before_it_ran_is_restarted() {
 #[test]
 fn a_pod_without_a_member_does_not_stand_in_the_way_of_a_members() {
     let sketch = "want 4 on 3.5.21 bootstrapped
-         demo-0 leader
+         demo-0 leader old
          pod 1 dead
          claim 1 gone
-         demo-2 voter
+         demo-2 voter old
          demo-3 voter down";
     let (desired, mut observed) = read(sketch);
     let line = |observed: &_| print(&plan(&desired, observed, NOW));
-    let learner = "4 pods, 3 configs, add member 1 as learner";
+    let learner = "4 pods, 3 configs, restart the pod of member 1: the pod was created for an earlier member with the same name";
     assert_eq!(line(&observed), learner, "both have a pod");
     observed.pods.remove(&3);
     let restart = "restart pod 1: it is stuck waiting for a PVC that was deleted";

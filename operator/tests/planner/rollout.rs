@@ -199,7 +199,7 @@ fn one_and_two_members_are_restarted_while_all_are_well() {
 fn who_joins_or_leaves_does_so_first() {
     check(
         "want 3 on 3.5.21\n demo-0 leader outdated",
-        "1 pods, 1 configs, add member 1 as learner",
+        "2 pods, 1 configs, nothing to do; waits: LearnerStarting",
     );
     check(
         "want 3 on 3.5.21\n demo-0 leader outdated\n demo-1 learner started",

@@ -31,6 +31,7 @@
 //! recovered 1               recoveries so far
 //! unavailable 90s           nobody has answered for a majority since
 //! pod 3                     a pod without a member (`terminating`)
+//! candidate 3               a new pod without a member, with a node and a volume
 //! membership unknown        nobody answers for a majority
 //! other etcd0 voter         a healthy voter that somebody else runs (`leader`, `down`, `learner`)
 //! guest                     those were there before
@@ -136,6 +137,9 @@ pub fn read(text: &str) -> (Desired, Observed) {
                 shape(&mut pod, rest);
                 observed.pods.insert(ordinal.parse().expect("an ordinal"), pod);
             }
+            ["candidate", ordinal] => {
+                add_candidate(&mut observed, ordinal.parse().expect("an ordinal"))
+            }
             ["replicas", count] => {
                 let replicas = count.parse().expect("a count");
                 observed.stateful_set = Some(set(replicas));
@@ -147,7 +151,8 @@ pub fn read(text: &str) -> (Desired, Observed) {
         }
     }
     if !members.is_empty() && observed.stateful_set.is_none() {
-        let replicas = u32::try_from(members.len()).expect("few");
+        let candidates = text.lines().filter(|line| line.trim().starts_with("candidate ")).count();
+        let replicas = u32::try_from(members.len() + candidates).expect("few");
         observed.stateful_set = Some(set(replicas));
     }
     if observed.status.cluster_id.is_none() {
@@ -161,6 +166,22 @@ pub fn read(text: &str) -> (Desired, Observed) {
         Membership::Known { cluster_id: 0xc, members }
     };
     (desired, observed)
+}
+
+/// Adds the pod and the PVC of a new member that may join now.
+pub fn add_candidate(observed: &mut Observed, ordinal: u32) {
+    let (node, created) = (Some(format!("new-node-{ordinal}")), Some(NOW));
+    let template =
+        observed.stateful_set.as_ref().map_or(Some(NEW.into()), |it| it.template.clone());
+    let pod = PodView { uid: "p".into(), node, created, template, ..PodView::default() };
+    observed.pods.insert(ordinal, pod);
+    let requested = Some(Quantity("1Gi".into()));
+    let claim =
+        ClaimView { uid: "u".into(), bound: true, requested, created, ..ClaimView::default() };
+    observed.claims.insert(ordinal, claim);
+    if let Some(set) = &mut observed.stateful_set {
+        set.replicas = set.replicas.max(ordinal + 1);
+    }
 }
 
 fn add_member(

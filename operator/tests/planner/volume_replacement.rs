@@ -45,7 +45,7 @@ pub(crate) fn assert_step((desired, observed): &(Desired, Observed), expected: &
 #[test]
 fn the_claim_template_changes_before_a_spare_member_is_added() {
     let mut state = moving(THREE, &[]);
-    assert_step(&state, "add member 3 as learner");
+    assert_step(&state, "nothing to do; waits: LearnerStarting");
     set_template_class(&mut state.1, "slow");
     assert_step(&state, "recreate the StatefulSet");
     assert_step(&moving(&format!("{THREE}\n demo-3 learner started"), &[3]), "promote member 3");
@@ -97,7 +97,8 @@ fn volumes_shrink_only_if_the_database_fits() {
     for claim in state.1.claims.values_mut() {
         claim.requested = Some(Quantity("8Gi".into()));
     }
-    for (mebibytes, step) in [(200, "add member 3"), (210, "waits: VolumeShrinkRefused")] {
+    for (mebibytes, step) in [(200, "waits: LearnerStarting"), (210, "waits: VolumeShrinkRefused")]
+    {
         state.1.reports.get_mut(&1).expect("a member").as_mut().expect("a report").db_size =
             mebibytes << 20;
         assert_step(&state, step);
@@ -109,7 +110,7 @@ fn volumes_shrink_only_if_the_database_fits() {
 fn a_missing_member_is_added_before_the_claim_template_changes() {
     let mut state = moving("want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 leader", &[]);
     set_template_class(&mut state.1, "slow");
-    assert_step(&state, "add member 2 as learner");
+    assert_step(&state, "nothing to do; waits: LearnerStarting");
 }
 
 #[test]

@@ -141,6 +141,7 @@ impl World {
                 PodView {
                     uid: pod.uid.to_string(),
                     ip: Some("10.0.0.1".into()),
+                    node: Some(format!("node-{ordinal}")),
                     running: runs,
                     ready: runs && pod.age > 1,
                     template: Some(pod.template.clone()),

@@ -8,23 +8,38 @@ use kube::{
     Api, ResourceExt,
     api::{ListParams, Patch, PatchParams},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use simulator::determinism::simulate;
 
 use crate::one_cluster::Stage;
 
 /// Creates a one-member cluster whose restart waits because its node is cordoned.
 async fn defer_restart_on_cordoned_node(stage: &Stage) {
+    defer_restart_on_node_with(stage, json!({"unschedulable": true})).await;
+}
+
+async fn defer_restart_on_node_with(stage: &Stage, node_spec: Value) {
     stage.create(1).await;
     stage.until_settled(1).await;
     let pod = stage.objects::<Pod>().get("demo-0").await.expect("a pod");
     let node = pod.spec.and_then(|it| it.node_name).expect("a node");
     let nodes: Api<Node> = Api::all(stage.user.clone());
-    let cordon = Patch::Merge(json!({"spec": {"unschedulable": true}}));
-    nodes.patch(&node, &PatchParams::default(), &cordon).await.expect("cordoned");
+    let change = Patch::Merge(json!({"spec": node_spec}));
+    nodes.patch(&node, &PatchParams::default(), &change).await.expect("patched");
     stage.edit(json!({"resources": {"limits": {"memory": "768Mi"}}})).await;
     let is_deferred = async || stage.condition("Progressing").await.1 == "NodeUnschedulable";
     stage.until("the restart is deferred", is_deferred).await;
+}
+
+#[test]
+fn a_restart_waits_for_a_node_under_disk_pressure() {
+    simulate(1, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let taint = json!({"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"});
+        defer_restart_on_node_with(&stage, json!({"taints": [taint]})).await;
+        assert_eq!(stage.condition("Available").await.0, "True");
+    })
+    .expect("the simulation finishes");
 }
 
 #[test]

@@ -1,11 +1,12 @@
-//! Tests that a restore of the latest state returns no discarded data, even if the store has no marker.
+//! Tests that a restore of the latest state returns no discarded data, even if no backup follows the in-place restore.
 
+use kube::api::{DeleteParams, ListParams};
 use serde_json::json;
 use simulator::determinism::simulate;
 
 use crate::{
     backups::{
-        create_backup, create_cluster_with_backup_volume, create_from_backup,
+        backup_api, create_backup, create_cluster_with_backup_volume, create_from_backup,
         delete_cluster_and_wait, request_backup, volume_store, wait_for_backup,
     },
     one_cluster::Stage,
@@ -46,6 +47,22 @@ fn a_new_cluster_does_not_get_the_state_that_a_restore_from_another_store_discar
         let stage = Stage::set(&simulation).await;
         discard_the_state_in_the_own_store(&stage).await;
         delete_cluster_and_wait(&stage).await;
+        create_from_backup(&stage, 1, json!({"store": volume_store(), "cluster": "default/demo"}))
+            .await;
+        assert_restore_is_rejected(&stage).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn the_own_store_alone_shows_that_its_state_was_discarded() {
+    simulate(3, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        discard_the_state_in_the_own_store(&stage).await;
+        // As in another Kubernetes cluster, no EtcdBackup has a record of the restore.
+        delete_cluster_and_wait(&stage).await;
+        let (all, backups) = (ListParams::default(), backup_api(&stage));
+        backups.delete_collection(&DeleteParams::default(), &all).await.expect("deleted");
         create_from_backup(&stage, 1, json!({"store": volume_store(), "cluster": "default/demo"}))
             .await;
         assert_restore_is_rejected(&stage).await;

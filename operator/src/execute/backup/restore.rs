@@ -8,25 +8,24 @@
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{
     ResourceExt,
-    api::{Patch, PatchParams, PostParams},
+    api::{Patch, PatchParams},
 };
 use serde_json::Value;
+use tracing::warn;
 
 use crate::{
     api::{EtcdCluster, restore_target::RESTORE_TARGET_PREFIX},
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
-    error::error_chain_to_string,
+    error::{error_chain_to_string, status_if_permanently_rejected},
     execute::{
         ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
         create_agent_pod_if_absent, new_write_error,
     },
-    observe::{Observed, first_member_data_dir, why_restore_pod_has_no_node},
+    observe::{Observed, first_member_data_dir},
     plan::RestoreStep,
     resources::{
         FIELD_MANAGER,
-        backup::agent_pod::{
-            pod_with_given_requests, restore_pod, restore_pod_name, with_pull_policy,
-        },
+        backup::agent_pod::{marker_pods, restore_pod, restore_pod_name, with_pull_policy},
         stateful_set::{
             patch_to_adopt_claim, patch_to_hold_back_member, patch_to_mark_restore_completed,
             patch_to_mark_restore_discarded, patch_to_mark_restore_started,
@@ -75,6 +74,9 @@ impl Executor<'_> {
                 let saved = source.filter(|source| replaces.is_some() && !source.unsaved);
                 let data =
                     saved.and_then(|_| first_member_data_dir(&self.desired.identity, observed));
+                if let Some(source) = source.filter(|_| replaces.is_some()) {
+                    self.create_marker_pods(source).await?;
+                }
                 let version = version.unwrap_or_default();
                 let bytes = source.and_then(|it| replaced_database_bytes(it, observed));
                 let change =
@@ -142,71 +144,39 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    fn render_restore_pod(
+    /// Creates the pods that leave the markers. A rejection is only logged, because it must not block the restore.
+    async fn create_marker_pods(&self, source: &RestoreSource) -> Result<(), WriteFailed> {
+        let (pods, name) = (self.namespaced_api::<Pod>(), restore_pod_name(&self.desired.identity));
+        let found = pods.get_opt(&name).await;
+        let found = found.map_err(|source| new_write_error("read", "Pod", name, source))?;
+        let Some((restore_pod, image)) = found.zip(self.agent_image) else { return Ok(()) };
+        let stores = (&source.store, self.cluster.spec.backup.as_ref().map(|it| &it.store));
+        for pod in marker_pods(self.desired, (image, self.agent_variables), &restore_pod, stores) {
+            let name = pod["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+            let pod = with_pull_policy(pod, self.agent_pull_policy);
+            match create_agent_pod_if_absent(&pods, pod, &self.desired.resources).await {
+                Err(error) if status_if_permanently_rejected(&error).is_some() => {
+                    let error = error_chain_to_string(&error);
+                    warn!(
+                        pod = name,
+                        error, "failed to create the pod that records the restore in the store"
+                    );
+                }
+                made => drop(made.map_err(|it| new_write_error("create", "Pod", name, it))?),
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn render_restore_pod(
         &self,
         source: &RestoreSource,
         image: &str,
         observed: &Observed,
     ) -> Value {
-        let now = self.backend.clock.now();
-        let backed_up = observed.status.backup.as_ref().and_then(|it| it.revision);
-        let source = RestoreSource {
-            size: expected_database_bytes(source, observed),
-            old_cluster_revision: backed_up.max(observed.status.logged_revision),
-            ..source.clone()
-        };
+        let (source, now) = (with_facts_of_old_cluster(source, observed), self.backend.clock.now());
         let pod = restore_pod(self.desired, image, self.agent_variables, &source, now);
         with_pull_policy(pod, self.agent_pull_policy)
-    }
-
-    /// Returns why the pod of a requested in-place restore could not run if the members were stopped now. An operator that
-    /// may not read nodes and volumes checks only the pod's admission.
-    pub(crate) async fn why_restore_pod_could_not_run(
-        &self,
-        observed: &Observed,
-    ) -> Option<String> {
-        let source = observed.restore.as_ref()?.source.as_ref().ok();
-        // The result protects only members that serve, and an emergency restore must not wait for it.
-        let may_serve = (observed.status.reports_quorum()
-            || observed.pods.values().any(|it| it.ready))
-            && !self.desired.paused;
-        let source = source.filter(|it| {
-            it.replaces.is_some() && observed.stateful_set_replicas() > 0 && may_serve
-        })?;
-        let pod = self.render_restore_pod(source, self.agent_image?, observed);
-        let fallback = pod_with_given_requests(&pod, &self.desired.resources);
-        let mut admitted = self.dry_run_restore_pod(pod).await;
-        if let Some(fallback) = fallback.filter(|_| admitted.is_err()) {
-            admitted = self.dry_run_restore_pod(fallback).await.or(admitted);
-        }
-        let describe = |what, error| Some(format!("{what}: {}", error_chain_to_string(&error)));
-        let spec = match admitted {
-            Ok(pod) => pod.spec?,
-            Err(error) => return describe("Kubernetes would not admit the restore pod", error),
-        };
-        let (kube, identity) = (&self.backend.kube, &self.desired.identity);
-        match why_restore_pod_has_no_node(kube, identity, spec, observed).await {
-            Ok(obstacle) => obstacle,
-            Err(kube::Error::Api(status)) if status.code == 403 => None,
-            Err(error) => describe("failed to look for a node for the restore pod", error),
-        }
-    }
-
-    /// Returns `pod` as admission would change it, for example by adding tolerations, or unchanged if that is unknown.
-    async fn dry_run_restore_pod(&self, pod: Value) -> kube::Result<Pod> {
-        // The members free their quota when they stop.
-        const INCONCLUSIVE_ERRORS: [&str; 2] = ["exceeded quota", "does not support dry run"];
-        let pod: Pod = serde_json::from_value(pod).map_err(kube::Error::SerdeError)?;
-        let params = PostParams { dry_run: true, ..PostParams::default() };
-        match self.namespaced_api::<Pod>().create(&params, &pod).await {
-            Err(kube::Error::Api(it))
-                if it.code == 409
-                    || INCONCLUSIVE_ERRORS.iter().any(|text| it.message.contains(text)) =>
-            {
-                Ok(pod)
-            }
-            answer => answer,
-        }
     }
 
     /// Fetches the EtcdCluster, and returns its `restore` annotation.
@@ -241,6 +211,20 @@ fn replaced_database_bytes(source: &RestoreSource, observed: &Observed) -> Optio
         .status
         .largest_database_bytes()
         .filter(|_| claim.replaces.is_none() || is_earlier_data_deleted)
+}
+
+/// Completes `source` with what the restore pod must know about the old cluster.
+pub(super) fn with_facts_of_old_cluster(
+    source: &RestoreSource,
+    observed: &Observed,
+) -> RestoreSource {
+    let backed_up = observed.status.backup.as_ref().and_then(|it| it.revision);
+    let current = observed.databases.values().map(|it| it.revision).max();
+    RestoreSource {
+        size: expected_database_bytes(source, observed),
+        old_cluster_revision: backed_up.max(observed.status.logged_revision).max(current),
+        ..source.clone()
+    }
 }
 
 /// Estimates the size of the restored database, which determines the restore pod's ephemeral storage limit. Replaying

@@ -6,7 +6,7 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ObjectMeta, Patch, PatchParams};
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::{
     api::{ClusterReference, DrillStatus, EtcdBackup, EtcdBackupSpec, EtcdCluster},
@@ -89,10 +89,14 @@ impl Executor<'_> {
                     warn!(cluster, task = name, error = why, "task failed and will be retried");
                     let what = match task {
                         Task::BackUp { .. } => "create an EtcdBackup".to_owned(),
-                        Task::Follow { pod } => format!("create pod {pod}"),
+                        Task::Follow { pod } | Task::PrepareRestore { pod } => {
+                            format!("create pod {pod}")
+                        }
                         _ => continue,
                     };
-                    results.push(BackupTaskResult::Failed(self.backend.clock.now(), why));
+                    if !matches!(task, Task::PrepareRestore { .. }) {
+                        results.push(BackupTaskResult::Failed(self.backend.clock.now(), why));
+                    }
                     if let Some(answer) = status_if_permanently_rejected(&error) {
                         results.push(BackupTaskResult::Rejected(what, answer.message.clone()));
                     }
@@ -115,13 +119,15 @@ impl Executor<'_> {
                 }
             }
             Task::Follow { .. } => self.create_archiver_pod(observed).await?,
+            Task::PrepareRestore { .. } => self.create_restore_pod_beside_member(observed).await?,
             Task::DiscardRestoredData { claim } => {
                 self.discard_restored_data(claim, observed).await?
             }
             Task::StopRestore { pod, uid } | Task::EndFollower { pod, uid, is_lost: false } => {
                 delete_by_uid::<Pod>(&self.namespaced_api(), pod, Some(uid.clone())).await?;
             }
-            Task::EndFollower { pod, uid, .. } => {
+            Task::EndFollower { pod, uid, .. } | Task::ForceDeletePod { pod, uid, .. } => {
+                info!(cluster = self.desired.identity.name, %task, "running a task");
                 force_delete::<Pod>(&self.namespaced_api(), pod, uid.clone()).await?;
             }
             Task::BeginDrill { backup, status, .. } => {

@@ -1,6 +1,6 @@
 //! Finds the etcd clusters whose data in-place restores have discarded.
 //!
-//! The marker in the store is missing if the store rejected it, or if the restore read another store. So every EtcdBackup
+//! The marker in the store is missing if the store rejected it. So every EtcdBackup
 //! that the operator creates afterwards records the restore too. It outlives the cluster, and need not complete.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     api::{EtcdBackup, EtcdClusterStatus, RestorePhase},
+    observe::parse_member_id,
 };
 
 /// Annotation on an EtcdBackup: the request of the cluster's last in-place restore, which begins with `CLUSTER_ID/TARGET`.
@@ -24,15 +25,15 @@ pub(crate) fn last_restore_annotation(status: &EtcdClusterStatus) -> Option<(&st
 /// Returns the IDs of the etcd clusters that `backups` record as discarded.
 pub(super) fn discarded_cluster_ids(backups: &[EtcdBackup]) -> Vec<String> {
     let (mut pending, mut predecessors) = (Vec::new(), BTreeMap::<u64, Vec<u64>>::new());
-    // Anyone who may create an EtcdBackup can write the annotation.
-    let parse = |id: &str| u64::from_str_radix(id, 16).ok();
     for backup in backups {
+        // Anyone who may create an EtcdBackup can write the annotation.
         let request = backup.annotations().get(LAST_RESTORE_ANNOTATION);
         let mut parts = request.into_iter().flat_map(|it| it.split('/')).map(str::trim);
-        let (Some(old), Some(target)) = (parts.next().and_then(parse), parts.next()) else {
+        let (Some(old), Some(target)) = (parts.next().and_then(parse_member_id), parts.next())
+        else {
             continue;
         };
-        let new = backup.status.as_ref().and_then(|it| parse(it.cluster_id.as_ref()?));
+        let new = backup.status.as_ref().and_then(|it| parse_member_id(it.cluster_id.as_ref()?));
         if !target.eq_ignore_ascii_case(LATEST_RESTORE_TARGET) {
             pending.push(old);
         } else if let Some(new) = new {

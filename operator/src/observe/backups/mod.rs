@@ -13,6 +13,7 @@ pub(super) mod drills;
 mod freshness;
 pub(super) mod latest_backup;
 pub(super) mod pre_restore_backup;
+pub(super) mod preparation;
 pub(super) mod restore_annotation;
 pub(super) mod restore_source;
 pub(super) mod restores;

@@ -64,6 +64,22 @@ impl<'a> ParsedBeforeRestoreAnnotation<'a> {
     }
 }
 
+fn is_for_restore_of(backup: &EtcdBackup, source: &RestoreSource) -> bool {
+    let value = backup.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION);
+    value.is_some_and(|it| *it == annotation_value_for_pre_restore_backup(source))
+}
+
+/// Whether a pre-restore backup for this request has completed, even if it is no longer recent.
+pub(super) fn has_completed_pre_restore_backup(
+    backups: &[EtcdBackup],
+    source: &RestoreSource,
+    requested_at: Option<Timestamp>,
+) -> bool {
+    let own = backups.iter().filter(|it| is_for_restore_of(it, source));
+    let mut times = own.filter_map(|it| it.status.as_ref()?.completed.as_ref());
+    requested_at.is_some_and(|since| times.any(|it| it.0 >= since))
+}
+
 /// Returns the state of the backup that the operator takes before it restores `source`. If that backup exists but is
 /// not complete, also returns the reason, if known.
 ///
@@ -77,11 +93,7 @@ pub(super) fn pre_restore_backup_state(
     wants_skip: bool,
     now: Timestamp,
 ) -> (PreRestoreBackupProgress, Option<BackupWaitReason>) {
-    let before = annotation_value_for_pre_restore_backup(source);
-    let is_for_this = |it: &&EtcdBackup| {
-        it.annotations().get(PRE_RESTORE_BACKUP_ANNOTATION).is_some_and(|it| *it == before)
-    };
-    let mut known: Vec<&EtcdBackup> = backups.iter().filter(is_for_this).collect();
+    let mut known: Vec<_> = backups.iter().filter(|it| is_for_restore_of(it, source)).collect();
     known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
     let stamp = now.strftime("%Y%m%d%H%M%S");
     let missing = PreRestoreBackupProgress::Make(format!("{cluster_name}-{stamp}"));

@@ -7,9 +7,15 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
     discarded::discarded_cluster_ids,
-    pre_restore_backup::{PreRestoreBackupProgress, pre_restore_backup_state},
+    pre_restore_backup::{
+        PreRestoreBackupProgress, has_completed_pre_restore_backup, pre_restore_backup_state,
+    },
+    preparation::{PreparedData, classify_prepared_data},
     restore_annotation::{ParsedRestoreAnnotation, parse_restore_annotation},
-    restores::{InPlaceRestoreRequest, RestoreView, has_member_0_been_restored, leftover_data_dir},
+    restores::{
+        InPlaceRestoreRequest, RestoreView, abandoned_data_dir, has_member_0_been_restored,
+        leftover_data_dir,
+    },
     skip_backup::may_skip_pre_restore_backup,
 };
 use crate::{
@@ -18,8 +24,8 @@ use crate::{
         NO_AGENT_IMAGE_MESSAGE, RESTORE_NEEDS_CLIENT_CERTS_MESSAGE,
     },
     api::{
-        BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
-        EtcdCluster, RestorePhase, SecretReference,
+        BackupOptions, BackupPhase, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus, EtcdCluster,
+        RestorePhase, SecretReference,
         restore_target::{
             InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, missing_at_sign_hint,
         },
@@ -137,16 +143,23 @@ impl RestoreRequestResolver<'_> {
             return (None, Some(request));
         }
         let since = recorded.and_then(|it| it.requested_at.as_ref()).map(|it| it.0);
-        let view = match self.resolve_in_place_restore(id, parsed, observed, since, now).await {
-            Ok((source, first, reason)) => {
-                request.backup_reason = reason;
-                self.build_restore_view(Ok(source), first, now)
-            }
+        let resolved =
+            self.resolve_in_place_restore(id, parsed, observed, &mut request, since, now);
+        let view = match resolved.await {
+            Ok((source, first)) => self.build_restore_view(Ok(source), first, now),
             Err(error) => {
                 request.is_source_unknown = matches!(error, RestoreSourceError::Transient(_));
                 self.build_restore_view(Err(error), PreRestoreBackupProgress::Done, now)
             }
         };
+        // The cache may have moved on since the view was built.
+        let pod = self.stores.cached_restore_pod(&self.desired.identity);
+        request.preparation.data = view.pod.as_ref().and_then(|seen| {
+            match pod.filter(|it| it.metadata.uid.as_ref() == Some(&seen.uid)) {
+                Some(pod) => classify_prepared_data(&pod, value, self.desired, observed, now),
+                None => Some(PreparedData::Outdated),
+            }
+        });
         (Some(view), Some(request))
     }
 
@@ -238,22 +251,19 @@ impl RestoreRequestResolver<'_> {
         self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
-    /// Resolves a request for an in-place restore. Returns:
-    /// - the backup to restore,
-    /// - the progress of the pre-restore backup, which saves the current data first, and
-    /// - why the pre-restore backup is not complete yet, if known.
+    /// Resolves a request for an in-place restore, and completes `request`. Returns the backup to restore, and the
+    /// progress of the pre-restore backup, which saves the current data first.
     async fn resolve_in_place_restore(
         &self,
         cluster_id: &str,
         parsed: Result<ParsedRestoreAnnotation<'_>, String>,
         observed: &Observed,
+        request: &mut InPlaceRestoreRequest,
         requested_at: Option<Timestamp>,
         now: Timestamp,
-    ) -> Result<
-        (RestoreSource, PreRestoreBackupProgress, Option<BackupWaitReason>),
-        RestoreSourceError,
-    > {
+    ) -> Result<(RestoreSource, PreRestoreBackupProgress), RestoreSourceError> {
         let parsed = parsed?;
+        request.preparation.is_skipped = parsed.anyway;
         let source = RestoreSource {
             replaces: Some(cluster_id.to_owned()),
             backed_up: leftover_data_dir(&self.desired.identity, observed),
@@ -262,13 +272,17 @@ impl RestoreRequestResolver<'_> {
                 None => self.resolve_backup(parsed.backup).await?,
             }
         };
+        let abandoned = abandoned_data_dir(&self.desired.identity, observed, &source.backup);
+        let source = RestoreSource { abandoned, ..source };
         if has_member_0_been_restored(&self.desired.identity, observed) {
             // The old data is no longer served, so it cannot be backed up.
-            return Ok((source, PreRestoreBackupProgress::Done, None));
+            return Ok((source, PreRestoreBackupProgress::Done));
         }
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
         let name = &self.desired.identity.name;
         let first = self.list_backups_created_by_operator(name).await.map(|backups| {
+            request.preparation.has_safety_backup =
+                has_completed_pre_restore_backup(&backups, &source, requested_at);
             pre_restore_backup_state(
                 &backups,
                 name,
@@ -283,9 +297,10 @@ impl RestoreRequestResolver<'_> {
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
         if parsed.anyway && may_skip_pre_restore_backup(is_saved, reason, &source, observed) {
             let source = RestoreSource { unsaved: !is_saved, ..source };
-            return Ok((source, PreRestoreBackupProgress::Done, None));
+            return Ok((source, PreRestoreBackupProgress::Done));
         }
-        Ok((source, first?.0, reason))
+        request.backup_reason = reason;
+        Ok((source, first?.0))
     }
 
     /// Returns the restore source for a point-in-time recovery from this cluster's backup store. `target` is a

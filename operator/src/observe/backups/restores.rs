@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    pre_restore_backup::PreRestoreBackupProgress, restore_annotation::parse_restore_annotation,
+    pre_restore_backup::PreRestoreBackupProgress, preparation::RestorePreparation,
+    restore_annotation::parse_restore_annotation,
 };
 use crate::{
     api::{
@@ -99,6 +100,18 @@ pub(crate) fn first_member_data_dir(
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
+/// Returns the data directory that an unfinished restore of another backup than `backup` left on member 0's volume. No
+/// member has run in it.
+pub(super) fn abandoned_data_dir(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+    backup: &str,
+) -> Option<String> {
+    let other = observed.claims.get(&0)?.restoring.as_ref().filter(|it| *it != backup)?;
+    let replaces = Some(observed.status.cluster_id.as_ref()?);
+    Some(format!("{:016x}", identity.cluster_and_member_id_after_restore(other, replaces).1))
+}
+
 /// Returns the old data directory that the last in-place restore left on member 0's volume. Returns `None` if that
 /// restore never finished, because the member then still uses the directory.
 pub(super) fn leftover_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
@@ -135,6 +148,7 @@ pub struct InPlaceRestoreRequest {
     pub is_source_unknown: bool,
     /// Why the backup of the current data, which must precede the restore, is not complete yet.
     pub backup_reason: Option<BackupWaitReason>,
+    pub preparation: RestorePreparation,
 }
 
 impl Observed {

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     BackupReason, Plan, Task, Waiting, is_outside_maintenance_window,
     membership::{external_members::is_any_external_member_on_other_minor, removal_backup},
-    restore::lost_data,
+    restore::{in_place, lost_data, markers, preparation},
 };
 use crate::{
     api::RestorePhase,
@@ -46,9 +46,13 @@ pub(super) fn plan_backup_tasks(
     };
     let all = [
         next_restore_drill_task(desired, observed, plan, now),
-        task_to_stop_restore(observed, plan),
+        preparation::task_to_stop_restore_pod(observed, plan.waiting.as_ref(), now),
+        markers::task_to_delete_marker_pod(observed, plan.waiting.as_ref(), now),
         task_to_discard_restored_data(desired, observed),
-        pre_restore_backup_task(desired, observed, plan),
+        in_place::task_to_prepare_restore(desired, observed, now),
+        // It would be outdated again by the time that the preparation is done.
+        pre_restore_backup_task(desired, observed, plan)
+            .filter(|_| preparation::unfinished_preparation(desired, observed, now).is_none()),
         backups
             .filter(|_| !is_pinned)
             .and_then(|it| post_restore_backup_task(desired, observed, it, now)),
@@ -68,20 +72,6 @@ pub(super) fn plan_backup_tasks(
 /// These backups are never pruned, so repeating them would fill the store.
 fn is_repeat_premature(backups: &ObservedBackupState, observed: &Observed) -> bool {
     backups.is_upgrade_backup_repeated && !observed.status.members.iter().all(|it| it.healthy)
-}
-
-/// Returns the task that stops the restore pod, if its restore was withdrawn or waits again. The old members of an in-place
-/// restore then accept writes, so the pod's download is outdated.
-fn task_to_stop_restore(observed: &Observed, plan: &Plan) -> Option<Task> {
-    let is_pending = match plan.waiting {
-        Some(Waiting::Restoring { .. }) => false,
-        // The pod would keep a PVC that rules out the adoption.
-        Some(Waiting::EarlierCluster { .. }) => true,
-        _ => observed.restore_request.is_some(),
-    };
-    let outdated = observed.restore.as_ref().filter(|_| is_pending).and_then(|it| it.pod.as_ref());
-    let pod = observed.leftover_restore_pod.as_ref().or(outdated).filter(|pod| !pod.terminating)?;
-    Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
 /// Returns the task that discards unusable restored data, so that the next restore downloads the backup again. The data

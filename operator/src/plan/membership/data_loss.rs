@@ -171,18 +171,21 @@ pub(in crate::plan) fn is_volume_unmountable(pod: &PodView, claim: Option<&Claim
     text.contains("bound to non-existent persistentvolume") || has_no_node_for_volume(pod)
 }
 
-/// Whether the scheduler's message (reworded in Kubernetes 1.33) rules out every node for volume affinity. A node that
+/// Kubernetes 1.33 reworded the scheduler's message.
+pub(in crate::plan) const VOLUME_AFFINITY_CONFLICTS: [&str; 2] = [
+    " node(s) had volume node affinity conflict",
+    " node(s) didn't match PersistentVolume's node affinity",
+];
+
+/// Whether the scheduler's message rules out every node for volume affinity. A node that
 /// is only unreachable does not match, because the message blames its taint instead.
 pub(in crate::plan) fn has_no_node_for_volume(pod: &PodView) -> bool {
     let Some(text) = pod.not_running_reason.as_deref() else { return false };
     let nodes = text.split_once("0/").and_then(|(_, rest)| rest.split(' ').next());
-    [
-        " node(s) had volume node affinity conflict",
-        " node(s) didn't match PersistentVolume's node affinity",
-    ]
-    .into_iter()
-    .filter_map(|reason| text.split_once(reason)?.0.rsplit(' ').next())
-    .any(|ruled_out| Some(ruled_out) == nodes)
+    VOLUME_AFFINITY_CONFLICTS
+        .into_iter()
+        .filter_map(|reason| text.split_once(reason)?.0.rsplit(' ').next())
+        .any(|ruled_out| Some(ruled_out) == nodes)
 }
 
 #[cfg(test)]

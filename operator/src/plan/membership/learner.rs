@@ -1,15 +1,11 @@
 //! Promotes a learner once it has caught up, or withdraws it.
 //!
-//! Invariants: voters are added one at a time. Learners do not affect quorum, so where etcd allows two (3.6), the
-//! second is added before the first is promoted.
+//! Invariants: voters are added one at a time.
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    deleted_claim, external_members, failed_nodes::failed_node_of, target::Target, vacancy,
-};
+use super::{deleted_claim, external_members, target::Target, vacancy};
 use crate::{
-    api::version::EtcdVersion,
     etcd::Member,
     observe::PodView,
     plan::{
@@ -18,13 +14,9 @@ use crate::{
         cluster::MAX_RAFT_ENTRIES_BEHIND_LEADER,
         outcome::{PlannerRuleOutcome, first_action_or_wait},
         pods::{displacing_pod, fence},
-        storage::{database_format, outdated_volumes},
+        storage::outdated_volumes,
     },
-    validate::Desired,
 };
-
-/// How long a learner's pod may be unschedulable. The scheduler also says so while a volume is being provisioned.
-const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(20);
 
 /// How long a learner may make no progress before it is removed and added again. A limit is needed because a stuck
 /// learner blocks all other membership changes.
@@ -33,11 +25,6 @@ pub(crate) const LEARNER_NO_PROGRESS_TIMEOUT: SignedDuration = SignedDuration::f
 const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
 
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
-
-/// How long the operator delays the first learner's promotion while it tries to add a second learner.
-///
-/// etcd rejects new members until the voters have been connected for 5 s, so this timeout must be well above 5 s.
-const ADD_SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 pub(super) fn promote_or_withdraw_learners(
     cluster: &ClusterWithKnownMembers<'_>,
@@ -48,8 +35,10 @@ pub(super) fn promote_or_withdraw_learners(
         if let Some(why) = reason_to_withdraw(cluster, target, (ordinal, member), now) {
             return remove_learner(ordinal, member, why);
         }
-        let second = plan_adding_second_learner(cluster, target, now).map(PlannerRuleOutcome::Act);
-        second.unwrap_or_else(|| promote_learner_if_ready(cluster, ordinal, member, now))
+        match target.second_learner {
+            Some(second) => vacancy::add_candidate_once_placed(cluster, target, second, now),
+            None => promote_learner_if_ready(cluster, ordinal, member, now),
+        }
     }))
 }
 
@@ -67,7 +56,7 @@ fn reason_to_withdraw(
         outdated_volumes::is_unbound_with_old_storage_class(desired, observed, it)
     }) {
         Some(RemovalReason::VolumeOutdated)
-    } else if why_learner_has_no_room(cluster, ordinal, now).is_some() {
+    } else if vacancy::why_new_member_has_no_room(cluster, ordinal, now).is_some() {
         // Without the record, the next plan would add the learner again.
         (cluster.recorded_unscheduled_ordinal() == Some(ordinal)).then_some(RemovalReason::NoRoom)
     } else {
@@ -75,32 +64,6 @@ fn reason_to_withdraw(
         (is_dispensable && target.spread.should_reschedule(ordinal))
             .then_some(RemovalReason::Misplaced)
     }
-}
-
-/// Says why a learner has no node, or has one that a voter may need.
-pub(super) fn why_learner_has_no_room(
-    cluster: &ClusterWithKnownMembers<'_>,
-    ordinal: u32,
-    now: Timestamp,
-) -> Option<String> {
-    let observed = cluster.observed;
-    let is_stuck = |voter: &u32| {
-        observed.pods.get(voter).is_some_and(PodView::is_unschedulable)
-            || observed.refused_pods.contains_key(voter)
-    };
-    if let Some(voter) =
-        displacing_pod::voter_that_may_need_node_of(cluster, ordinal).filter(is_stuck)
-    {
-        return Some(format!("it gave way to {}", cluster.desired.identity.member_name(voter)));
-    }
-    let pod = observed.pods.get(&ordinal)?;
-    if let Some(node) = failed_node_of(pod, now) {
-        return Some(format!("the kubelet on node {node} does not respond"));
-    }
-    // A pod on a terminating PVC is its predecessor's, and is about to be recreated.
-    let is_waiting = pod.is_unschedulable() && !pod.terminating && observed.is_pvc_intact(ordinal);
-    let is_late = now.duration_since(pod.created?) >= SCHEDULING_TIMEOUT;
-    (is_waiting && is_late).then(|| observed.unresponsive_reason(ordinal))
 }
 
 fn promote_learner_if_ready(
@@ -264,54 +227,6 @@ fn promote_learner_not_yet_serving(
         member,
         trouble: cluster.pod_problem(ordinal),
     })
-}
-
-/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. The first must
-/// join beforehand, because two learners that start together each wait for the other to publish its member name.
-fn plan_adding_second_learner(
-    cluster: &ClusterWithKnownMembers<'_>,
-    target: &Target<'_>,
-    now: Timestamp,
-) -> Option<Action> {
-    let desired = cluster.desired;
-    let learners: Vec<_> = cluster.learners().collect();
-    let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
-    let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < size;
-    let first_joined = learners
-        .iter()
-        .all(|(at, it)| it.has_started() || cluster.is_member_running_and_joined(*at));
-    let first_is_young = learners.iter().all(|(ordinal, _)| {
-        let created = cluster.observed.pods.get(ordinal).and_then(|pod| pod.created);
-        created.is_none_or(|created| now.duration_since(created) <= ADD_SECOND_LEARNER_TIMEOUT)
-    });
-    if !fits || !first_joined || !first_is_young || cluster.gate.unhealthy_voters().next().is_some()
-    {
-        return None;
-    }
-    let ordinal = cluster.lowest_free_ordinal();
-    let may_join = vacancy::why_member_cannot_join(cluster, target, ordinal, now).is_none();
-    may_join.then_some(Action::AddLearner { ordinal })
-}
-
-/// Returns how many learners may exist at once. Each etcd version has its own limit, and the lowest among the voters
-/// applies. The limit is 1 if a version is unknown or the cluster has external members.
-fn learner_limit(desired: &Desired, cluster: &ClusterWithKnownMembers<'_>) -> usize {
-    if !cluster.external_members.is_empty() {
-        return 1;
-    }
-    // The target version of a downgrade counts too. When the older etcd replays the log, it could skip a learner that
-    // exceeds its limit, and then disagree with the other members about the membership.
-    let back_to = desired.downgrade.as_ref().map(|it| it.to);
-    let back_to = back_to.or_else(|| database_format::downgrade_target(cluster.observed));
-    let of_voter = |member: &Member| {
-        let report = cluster.observed.status_response_by_member_id(member.id)?;
-        let version: EtcdVersion = report.version.parse().ok()?;
-        Some(version.learner_limit())
-    };
-    let limit =
-        cluster.voters().map(|(_, member)| of_voter(member).unwrap_or(1)).min().unwrap_or(1);
-    let limit = limit.min(back_to.unwrap_or(desired.version).learner_limit());
-    limit.min(desired.defaults.max_learners())
 }
 
 fn remove_learner(ordinal: u32, member: &Member, why: RemovalReason) -> PlannerRuleOutcome {

@@ -77,7 +77,8 @@ fn delete_pvc_of_removed_member(
     target: &Target<'_>,
     now: Timestamp,
 ) -> Option<Action> {
-    if let Some(keep) = recover::action_to_retain_leftover_volume(cluster) {
+    let is_blank = |ordinal| vacancy::is_blank(cluster, ordinal, now);
+    if let Some(keep) = recover::action_to_retain_leftover_volume(cluster, is_blank) {
         return Some(keep);
     }
     let mut claims = cluster.observed.claims.iter();

@@ -19,6 +19,8 @@ pub(super) mod peer_urls;
 pub(super) mod procedure;
 pub(super) mod progress;
 pub(super) mod removal_backup;
+mod second_learner;
+mod spare;
 pub(super) mod split_brain;
 mod spread;
 mod stale_connections;

@@ -9,18 +9,17 @@ use jiff::Timestamp;
 
 use super::{
     departure::plan_departure,
-    learner, leftovers, stale_connections, steps,
+    learner, leftovers,
+    spare::why_replacement_must_wait,
+    stale_connections,
     target::{Departure, Leaver, Target, choose_target},
     vacancy,
 };
-use crate::{
-    observe::RestartRoom,
-    plan::{
-        Action, ClusterWithKnownMembers, Waiting,
-        outcome::{PlannerRuleOutcome, first_action_or_wait},
-        pods::{maintenance, restart_guard, rollout},
-        storage::{claim_template, outdated_volumes},
-    },
+use crate::plan::{
+    ClusterWithKnownMembers, Waiting,
+    outcome::{PlannerRuleOutcome, first_action_or_wait},
+    pods::{maintenance, restart_guard},
+    storage::claim_template,
 };
 
 type Stage = fn(&ClusterWithKnownMembers<'_>, &Target<'_>, Timestamp) -> PlannerRuleOutcome;
@@ -32,7 +31,7 @@ const STAGES: [Stage; 8] = [
     leftovers::release_objects_of_former_members,
     replace_down_voter,
     replace_serving_voter,
-    fill_vacancy,
+    vacancy::fill_vacancy,
     |cluster, target, _| match &target.surplus {
         Ok(leaver) => remove_first_removable(cluster, leaver.as_slice()),
         Err(waiting) => PlannerRuleOutcome::Wait(waiting.clone()),
@@ -45,7 +44,17 @@ pub(in crate::plan) fn next_membership_step(
 ) -> PlannerRuleOutcome {
     let target = choose_target(cluster, now);
     let outcomes = STAGES.iter().map(|stage| stage(cluster, &target, now));
-    first_action_or_wait(outcomes.map(|it| restart_guard::guard_outcome(cluster, it)))
+    let step = first_action_or_wait(outcomes.map(|it| restart_guard::guard_outcome(cluster, it)));
+    let is_healthy = cluster.gate.unhealthy_voters().next().is_none();
+    // Of several waits, this one must reach the caller, which then holds back restarts.
+    if is_healthy
+        && matches!(step, PlannerRuleOutcome::Wait(_))
+        && let pending @ PlannerRuleOutcome::Wait(Waiting::CandidatePending { .. }) =
+            vacancy::fill_vacancy(cluster, &target, now)
+    {
+        return pending;
+    }
+    step
 }
 
 /// The one stage that also runs while a quorum recovery is being finished.
@@ -112,47 +121,6 @@ fn replace_serving_voter(
     }
 }
 
-/// Returns why a spare may not join for `leaver` now. Nor may a member leave on schedule then.
-fn why_replacement_must_wait(
-    cluster: &ClusterWithKnownMembers<'_>,
-    leaver: Leaver<'_>,
-) -> Option<Waiting> {
-    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
-    let member = || desired.identity.member_name(leaver.ordinal);
-    match leaver.why {
-        // etcd rejects new members while a voter is unreachable.
-        Departure::PvcDeleted => {
-            steps::why_external_voter_blocks_member_add(cluster).or_else(|| {
-                cluster.gate.unhealthy_voters().next()?;
-                Some(Waiting::VolumeGoing { member: member() })
-            })
-        }
-        Departure::VolumeOutdated => {
-            let template = outdated_volumes::is_claim_template_outdated(desired, observed)
-                .then(|| "the StatefulSet has the new volume claim template".to_owned());
-            let why =
-                template.or_else(|| rollout::describe_wait_before_disruption(cluster, &[]))?;
-            let left = outdated_volumes::voters_with_outdated_pvc(cluster).count();
-            Some(Waiting::VolumeReplacement { left, why })
-        }
-        Departure::CannotRestart if !claim_template::may_replace_serving_members(cluster) => {
-            let why = format!(
-                "no node that can mount the volume of {} fits its new pod, and no member is \
-                 replaced during a NOSPACE alarm, a fence or a migration",
-                member()
-            );
-            Some(Waiting::NoRoom { member: desired.identity.member_name(desired.size), why })
-        }
-        Departure::CannotRestart => {
-            let why = rollout::describe_wait_before_disruption(cluster, &[])?;
-            let left = observed.restart_room.values().filter(|it| **it == RestartRoom::Missing);
-            Some(Waiting::VolumeReplacement { left: left.count(), why })
-        }
-        _ => rollout::describe_wait_before_disruption(cluster, &[])
-            .map(|why| Waiting::Moving { member: member(), why }),
-    }
-}
-
 fn wait_for_maintenance_window(
     cluster: &ClusterWithKnownMembers<'_>,
     now: Timestamp,
@@ -164,25 +132,4 @@ fn wait_for_maintenance_window(
     let waiting =
         || maintenance::why_waiting_for_maintenance_window(desired, observed, now, what());
     is_wanted.then(waiting).flatten().into()
-}
-
-/// Adds a missing member, or a spare.
-fn fill_vacancy(
-    cluster: &ClusterWithKnownMembers<'_>,
-    target: &Target<'_>,
-    now: Timestamp,
-) -> PlannerRuleOutcome {
-    let Some(ordinal) = target.vacancy else { return PlannerRuleOutcome::Settled };
-    if let Some(restart) = vacancy::restart_unsuitable_candidate(cluster, target, now) {
-        return PlannerRuleOutcome::Act(restart);
-    }
-    let may_be_spare =
-        target.replaced.is_some_and(|it| why_replacement_must_wait(cluster, it).is_none());
-    if target.down.is_some() || cluster.has_every_ordinal() && !may_be_spare {
-        return PlannerRuleOutcome::Settled;
-    }
-    match vacancy::why_member_cannot_join(cluster, target, ordinal, now) {
-        Some(waiting) => PlannerRuleOutcome::Wait(waiting),
-        None => PlannerRuleOutcome::Act(Action::AddLearner { ordinal }),
-    }
 }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{downtime, learner, stale_connections, target::Target};
+use super::{downtime, stale_connections, target::Target, vacancy};
 use crate::{
     api::{MembershipChange, UnscheduledMember},
     error::abbreviate,
@@ -47,11 +47,11 @@ fn unscheduled_member(
     target: &Target<'_>,
     now: Timestamp,
 ) -> Option<UnscheduledMember> {
-    let new = cluster.learners().find_map(|(ordinal, _)| {
-        let message = abbreviate(
-            &learner::why_learner_has_no_room(cluster, ordinal, now)?,
-            MAX_MESSAGE_CHARS,
-        );
+    // The spare of a voter that is down has its own report.
+    let candidate = vacancy::candidate(cluster, target).filter(|_| target.down.is_none());
+    let new = cluster.learners().map(|it| it.0).chain(candidate).find_map(|ordinal| {
+        let why = vacancy::why_new_member_has_no_room(cluster, ordinal, now)?;
+        let message = abbreviate(&why, MAX_MESSAGE_CHARS);
         Some(UnscheduledMember { name: cluster.desired.identity.member_name(ordinal), message })
     });
     let is_still_wanted = cluster

@@ -10,12 +10,13 @@ use super::{
     deleted_claim::{has_member_lost_volume, is_claim_deleted},
     downtime,
     failed_nodes::find_failed_nodes,
+    second_learner::choose_second_learner,
     spread::Spread,
     steps, surplus,
 };
 use crate::{
     etcd::Member,
-    observe::{DroppedMemberDataRetention, RestartRoom, VolumeReachability},
+    observe::{DroppedMemberDataRetention, PodView, RestartRoom, VolumeReachability},
     plan::{
         ClusterWithKnownMembers, DataLossEvidence, PreferredPlace, Waiting,
         pods::{fence, maintenance, rollout},
@@ -63,6 +64,8 @@ pub(in crate::plan) struct Target<'a> {
     pub(super) surplus: Result<Option<Leaver<'a>>, Waiting>,
     /// The ordinal of the next new member, if one is needed and no learner has to finish first.
     pub(super) vacancy: Option<u32>,
+    /// The ordinal of a new member that need not wait for the learner.
+    pub(super) second_learner: Option<u32>,
     pub(in crate::plan) place: PreferredPlace,
     pub(super) spread: Spread<'a>,
 }
@@ -95,7 +98,8 @@ pub(in crate::plan) fn choose_target<'a>(
                 .map(|it| it.map(|voter| Departure::Surplus.of(voter))),
             false => Ok(None),
         },
-        vacancy: (needs_member && !cluster.has_learners()).then(|| cluster.lowest_free_ordinal()),
+        vacancy: (needs_member && !cluster.has_learners()).then(|| choose_vacancy(cluster)),
+        second_learner: choose_second_learner(cluster, now),
         place: spread.preferred_place(
             replaced.is_some_and(|it| it.why == Departure::Misplaced),
             find_failed_nodes(cluster.observed, now),
@@ -121,6 +125,18 @@ impl Target<'_> {
     pub(super) fn is_reached(&self, cluster: &ClusterWithKnownMembers<'_>) -> bool {
         !cluster.is_resizing() && self.vacancy.is_none() && self.lost.is_empty()
     }
+}
+
+/// The StatefulSet has a pod for each free ordinal between two members. If the lowest finds no node, another may have one.
+fn choose_vacancy(cluster: &ClusterWithKnownMembers<'_>) -> u32 {
+    let (observed, lowest) = (cluster.observed, cluster.lowest_free_ordinal());
+    let has_node = |ordinal: &u32| {
+        let pod = observed.pods.get(ordinal).filter(|it| !it.terminating);
+        !cluster.members.contains_key(ordinal) && pod.is_some_and(|it| it.node.is_some())
+    };
+    let end = cluster.desired.size.min(cluster.replicas_to_cover_all_members());
+    let lacks_node = observed.pods.get(&lowest).is_some_and(PodView::is_unschedulable);
+    (lowest..end).find(has_node).filter(|_| lacks_node).unwrap_or(lowest)
 }
 
 fn members_without_data<'a>(

@@ -14,7 +14,7 @@ use crate::{
 /// Longer than the scheduler's back-off, so that it tries the voter's pod as soon as the node is free.
 const SCHEDULER_BACKOFF_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
-const SUSPICION_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+pub(in crate::plan) const SUSPICION_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 fn is_suspect(holder: &PodView, voter: &PodView) -> bool {
     let times = holder.created.zip(voter.created);

@@ -34,7 +34,9 @@ pub(in crate::plan) fn restart_pod_that_cannot_start_etcd(
         }
         let claim = observed.claims.get(ordinal);
         let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
+        // The kubelet restarts the container by itself, and a new pod could lose the node to a pod that waits for one.
         let lacks_file = lacks_config_file(pod, now)
+            && !(member.learner && observed.pods.values().any(PodView::is_unschedulable))
             && observed.status_response_by_member_id(member.id).is_none();
         restart::action_to_restart_pod(observed, *ordinal, RestartReason::EarlierMember)
             .filter(|_| holds_old_volume || lacks_file)
@@ -73,7 +75,11 @@ fn lacks_config_file(pod: &PodView, now: Timestamp) -> bool {
 
 /// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after the pod was
 /// scheduled. The StatefulSet controller does not repair this while the pod exists.
-fn will_never_get_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+pub(in crate::plan) fn will_never_get_volume(
+    observed: &Observed,
+    ordinal: u32,
+    now: Timestamp,
+) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
     let has_no_volume =

@@ -87,7 +87,14 @@ pub(in crate::plan) fn plan_response_to_quorum_loss(
     let expected = recovery_approval_value_to_offer(&observed.status, is_expired);
     let is_given = desired.recovery_token == expected && !is_expired;
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
-        return plan_force_new_cluster(desired, observed, (survivor.ordinal, survivor.id), now);
+        let commit = wal_commit::next_progress(desired, observed, survivor.ordinal, now);
+        return plan_force_new_cluster(
+            desired,
+            observed,
+            (survivor.ordinal, survivor.id),
+            commit,
+            now,
+        );
     }
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
@@ -163,11 +170,11 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
         });
     }
     let replicas = observed.stateful_set_replicas();
-    let stage = wal_commit::next_progress(desired, observed, ordinal, now).stage;
-    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), now);
+    let commit = wal_commit::next_progress(desired, observed, ordinal, now);
+    let mut plan = plan_force_new_cluster(desired, observed, (ordinal, id), commit, now);
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
-        .or_else(|| restart_with_force_new_cluster(observed, (ordinal, id), stage, now))
+        .or_else(|| restart_with_force_new_cluster(observed, (ordinal, id), commit.stage, now))
         .or_else(|| restart_pod_of_dropped_member(observed, ordinal))
         .or_else(|| restart_pod_on_node_of_voter(observed, |it| it == ordinal, now));
     Some(plan)
@@ -178,9 +185,9 @@ fn plan_force_new_cluster(
     desired: &Desired,
     observed: &Observed,
     (ordinal, id): (u32, u64),
+    commit: member_config::WalCommit,
     now: Timestamp,
 ) -> Plan {
-    let commit = wal_commit::next_progress(desired, observed, ordinal, now);
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
     let file = member_config::config_file_with_force_new_cluster(desired, ordinal, id, recovery);
@@ -268,6 +275,14 @@ fn find_force_new_cluster_member(cluster: &ClusterWithKnownMembers<'_>) -> Optio
     cluster.members.iter().find_map(|(ordinal, member)| {
         let recovery = cluster.desired.identity.parse_recovery_number_from_name(&member.name)?;
         Some((*ordinal, member.id, recovery))
+    })
+}
+
+/// Whether the survivor has yet to restart without `force-new-cluster`. One on a deleted PVC is replaced instead.
+pub(in crate::plan) fn must_survivor_restart(cluster: &ClusterWithKnownMembers<'_>) -> bool {
+    find_force_new_cluster_member(cluster).is_some_and(|(ordinal, id, _)| {
+        !would_pod_deletion_lose_data(cluster.desired, cluster.observed, ordinal)
+            && cluster.observed.status_response_by_member_id(id).is_some()
     })
 }
 
@@ -403,6 +418,7 @@ pub(in crate::plan) fn retain_volume_of_deleted_pvc(
 /// the recovery starts.
 pub(in crate::plan) fn action_to_retain_leftover_volume(
     cluster: &ClusterWithKnownMembers<'_>,
+    is_of_new_member: impl Fn(u32) -> bool,
 ) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
@@ -411,7 +427,8 @@ pub(in crate::plan) fn action_to_retain_leftover_volume(
     let mut claims = cluster.observed.claims.iter();
     let (ordinal, claim) = claims.find(|(ordinal, claim)| {
         let is_left = !cluster.members.contains_key(ordinal) && claim.bound;
-        is_left && claim.kept.is_none() && !claim.terminating
+        let is_new = claim.created.is_some() && is_of_new_member(**ordinal);
+        is_left && claim.kept.is_none() && !claim.terminating && !is_new
     })?;
     Some(retain_volume(*ordinal, claim))
 }

@@ -2,14 +2,14 @@
 //!
 //! Invariants:
 //! - No member stops until the backup is known to be usable and the current data is backed up. While they serve, none
-//!   stops if the restore pod would be rejected, or would find no node.
+//!   stops before the [preparation](super::preparation) is done, or if the restore pod would be rejected or find no node.
 //! - The old data stays on the volumes until the restored member serves. Until then, removing the `restore` annotation
 //!   restarts the old cluster. If the user chose not to back up the old data, that data stays on the volumes for good.
 //! - The restored cluster has new IDs, so old members cannot rejoin it.
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{abort, lost_data};
+use super::{abort, lost_data, markers, preparation::unfinished_preparation};
 use crate::{
     api::{
         BackupWaitReason::{
@@ -24,7 +24,7 @@ use crate::{
         VolumeReachability, has_member_0_been_restored,
     },
     plan::{
-        Plan, Waiting, describe_first_pod_problem,
+        Plan, Task, Waiting, describe_first_pod_problem,
         membership::deleted_claim,
         pods::fence,
         quorum_size,
@@ -74,6 +74,9 @@ pub(in crate::plan) fn plan_in_place_restore(
         return Some(restore::plan_for_restore_in_progress(None, view.source.clone().err(), false));
     }
     let source = backup_to_restore_if_ready(desired, observed)?;
+    if unfinished_preparation(desired, observed, now).is_some() {
+        return None;
+    }
     if runs {
         // Needed even after a safety backup, because the members may have accepted writes since its snapshot.
         if let Some(keep) = recover::retain_volume_of_deleted_pvc(desired, observed, None) {
@@ -111,7 +114,13 @@ fn plan_restore_onto_first_volume(
     }
     Some(match (pod, is_restored) {
         (Some(pod), true) => restore::delete_restore_pod(pod, observed, now),
+        (Some(pod), false) if observed.must_restore_pod_run_again() => {
+            restore::delete_restore_pod(pod, observed, now)
+        }
         (Some(pod), false) => restore::plan_from_restore_pod_state(pod, observed, now),
+        (None, true) if markers::are_markers_awaited(observed, now) => {
+            restore::plan_for_restore_in_progress(None, None, false)
+        }
         (None, true) => start_restored_member(desired, observed, now),
         (None, false) => {
             restore::plan_waiting_for_next_attempt(Some(restore::RestoreStep::Fetch), observed)
@@ -266,9 +275,21 @@ fn describe_pre_restore_backup(name: &str) -> String {
     format!("the safety backup {name}, which lets you undo the restore,")
 }
 
+/// Returns the next task of the preparation, unless the restore is blocked.
+pub(in crate::plan) fn task_to_prepare_restore(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Task> {
+    let source = observed.restore.as_ref().filter(|_| desired.size > 0)?.source.as_ref().ok()?;
+    let task = unfinished_preparation(desired, observed, now)?.task;
+    task.filter(|_| why_restore_is_blocked(desired, observed, source).is_none())
+}
+
 pub(in crate::plan) fn pending_restore_wait_reason(
     desired: &Desired,
     observed: &Observed,
+    now: Timestamp,
 ) -> Option<Waiting> {
     observed.status.cluster_id.as_ref()?;
     let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
@@ -278,6 +299,9 @@ pub(in crate::plan) fn pending_restore_wait_reason(
     };
     if let Some(why) = refused {
         return Some(Waiting::RestorePending { why, fault: !observed.is_restore_source_unknown() });
+    }
+    if let Some(preparation) = unfinished_preparation(desired, observed, now) {
+        return Some(preparation.waiting);
     }
     let (why, fault) = match &view.first {
         PreRestoreBackupProgress::Done => return None,

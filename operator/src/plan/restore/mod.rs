@@ -6,6 +6,8 @@
 pub(super) mod abort;
 pub(super) mod in_place;
 pub(super) mod lost_data;
+pub(super) mod markers;
+pub(super) mod preparation;
 pub(crate) mod request;
 
 use std::collections::BTreeSet;

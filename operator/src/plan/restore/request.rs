@@ -183,7 +183,8 @@ fn why_restore_or_its_backup_is_delayed(
     if desired.paused {
         return Some(format!("the annotation {PAUSED_ANNOTATION} is set"));
     }
-    let Waiting::RestorePending { why, fault } = pending_restore_wait_reason(desired, observed)?
+    let Waiting::RestorePending { why, fault } =
+        pending_restore_wait_reason(desired, observed, now)?
     else {
         return None;
     };

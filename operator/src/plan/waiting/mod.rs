@@ -48,6 +48,11 @@ pub enum Waiting {
         member: String,
         trouble: Option<String>,
     },
+    /// The pod of a new member has no node or no volume yet.
+    CandidatePending {
+        member: String,
+        trouble: Option<String>,
+    },
     /// A learner cannot be promoted yet, because its pod is still starting or the leader seems unable to reach it.
     LearnerStarting {
         member: String,

@@ -34,7 +34,9 @@ impl Waiting {
             Self::MembershipUnknown { .. } => ("MembershipUnknown", Fault),
             Self::QuorumLost { .. } => ("QuorumLost", Fault),
             Self::Recovering { .. } => ("Recovering", Fault),
-            Self::LearnerStarting { .. } => ("LearnerStarting", Start),
+            Self::CandidatePending { .. } | Self::LearnerStarting { .. } => {
+                ("LearnerStarting", Start)
+            }
             Self::LearnerBehind { .. } => ("LearnerBehind", Step),
             Self::OnlyEndpoint { .. } => ("MemberDraining", Start),
             Self::QuorumAtRisk { .. } => ("QuorumAtRisk", Fault),

@@ -149,9 +149,13 @@ pub(crate) fn resolve_valid_spec<'a>(
     let running = last.as_ref().filter(|_| cluster.is_bootstrapped() || replicas > 0);
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok().filter(|_| running.is_none());
     let claims = identity.as_ref().map(read_claims).unwrap_or_default();
-    let in_effect = running.map_or(SettingsInEffect::OnVolumes(&claims), |it| {
-        SettingsInEffect::Recorded(&it.spec, it.kept_fields(), &it.dormant, it.ran.as_ref())
-    });
+    let in_effect =
+        running.map_or(SettingsInEffect::OnVolumes(&claims), |it| SettingsInEffect::Recorded {
+            last_valid_spec: &it.spec,
+            kept: it.kept_fields(),
+            dormant: &it.dormant,
+            working: it.ran.as_ref(),
+        });
     let invalid =
         match checked.and_then(|()| complete_spec(cluster, last.as_ref(), &in_effect, policy)) {
             Ok(completed) => return Ok(completed),

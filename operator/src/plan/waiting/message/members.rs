@@ -3,6 +3,11 @@
 use super::round_down_to_one_significant_digit;
 use crate::{etcd::LOGIN_REQUIRED_MESSAGE, plan::TooFewHealthyVotersError};
 
+pub(super) fn candidate_pending(member: &str, trouble: &Option<String>) -> String {
+    let reason = trouble.as_ref().map(|it| format!(". Reason: {it}")).unwrap_or_default();
+    format!("{member} joins as a learner once its pod has a node and a volume{reason}")
+}
+
 pub(super) fn learner_starting(member: &str, trouble: &Option<String>) -> String {
     format!(
         "learner {member} cannot be promoted yet. Reason: {}",

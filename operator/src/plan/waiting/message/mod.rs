@@ -37,6 +37,9 @@ impl fmt::Display for Waiting {
             Self::Recovering { member, trouble } => recovery::recovering(member, trouble),
             Self::DataDiffers { groups, commands } => recovery::data_differs(groups, commands),
             Self::CorruptAlarm => recovery::corrupt_alarm(),
+            Self::CandidatePending { member, trouble } => {
+                members::candidate_pending(member, trouble)
+            }
             Self::LearnerStarting { member, trouble } => members::learner_starting(member, trouble),
             Self::LearnerBehind { member, entries } => members::learner_behind(member, *entries),
             Self::OnlyEndpoint { member, unready } => members::only_endpoint(member, unready),

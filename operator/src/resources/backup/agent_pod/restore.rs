@@ -12,7 +12,9 @@ use super::base_spec::{
     to_strings, with_probes,
 };
 use crate::{
-    agent::protocol::{COPIED_DATA_DIR_NAME, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR},
+    agent::protocol::{
+        COPIED_DATA_DIR_NAME, LATEST_BACKUP, LATEST_RESTORE_TARGET, SNAPSHOT_FILE, STAGING_DIR,
+    },
     api::restore_target::RESTORE_TARGET_PREFIX,
     cluster::{
         desired::{Desired, RestoreSource},
@@ -46,6 +48,9 @@ pub(crate) const RESTORE_SOURCE_ANNOTATION: &str = "etcd.etcd.io/restore-source"
 
 /// The annotation on a new cluster's restore pod that records its etcd version, which the image's tag may not show.
 pub(crate) const RESTORE_VERSION_ANNOTATION: &str = "etcd.etcd.io/restore-version";
+
+/// The annotation on a restore pod that discards a cluster's data: the revision at which the restored cluster starts.
+pub(super) const DISCARDS_BELOW_ANNOTATION: &str = "etcd.etcd.io/discards-below";
 
 /// Whether the user has chosen other data for a new cluster since its restore `pod` was created. A difference without a
 /// new generation is no edit: an older CRD has pruned a field.
@@ -123,20 +128,8 @@ pub(crate) fn restore_pod(
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}, data],
     });
-    let mut metadata = metadata_with_velero_exclude_label(desired, &restore_pod_name(identity));
-    let user = &desired.pod_template;
+    let (mut metadata, user) = (restore_pod_metadata(desired, source, now), &desired.pod_template);
     let labels = template::merged_labels(user, agent_labels("etcd-restore", &identity.name, []));
-    for (key, value) in template::inherited_annotations(user) {
-        metadata["annotations"][key] = json!(value);
-    }
-    metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
-    if let Some(hash) = bootstrap_source_hash(source) {
-        let generation = desired.generation.unwrap_or_default();
-        metadata["annotations"][RESTORE_SOURCE_ANNOTATION] = json!(format!("{generation}/{hash}"));
-        metadata["annotations"][RESTORE_VERSION_ANNOTATION] = json!(desired.version.to_string());
-    }
-    // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
-    metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
     let mut spec = base_agent_pod_spec(user, &source.store);
     let affinity = template::affinity_for_restore_pod(user, &labels, &identity.labels());
     let affinity = affinity.map(|it| json!(it));
@@ -159,6 +152,27 @@ pub(crate) fn restore_pod(
     let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
     mount_decryption_keys(&mut pod, source.keys.as_ref());
     with_workload_identity(pod, &source.store)
+}
+
+fn restore_pod_metadata(desired: &Desired, source: &RestoreSource, now: Timestamp) -> Value {
+    let (identity, user) = (&desired.identity, &desired.pod_template);
+    let mut metadata = metadata_with_velero_exclude_label(desired, &restore_pod_name(identity));
+    for (key, value) in template::inherited_annotations(user) {
+        metadata["annotations"][key] = json!(value);
+    }
+    metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
+    if let Some(hash) = bootstrap_source_hash(source) {
+        let generation = desired.generation.unwrap_or_default();
+        metadata["annotations"][RESTORE_SOURCE_ANNOTATION] = json!(format!("{generation}/{hash}"));
+        metadata["annotations"][RESTORE_VERSION_ANNOTATION] = json!(desired.version.to_string());
+    }
+    if source.replaces.is_some() && source.backup != LATEST_RESTORE_TARGET {
+        let revision = first_revision_after_restore(source.old_cluster_revision, now);
+        metadata["annotations"][DISCARDS_BELOW_ANNOTATION] = json!(revision.to_string());
+    }
+    // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
+    metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
+    metadata
 }
 
 /// Renders the container that copies an etcd data directory into the pod's scratch volume. etcd modifies any directory
@@ -245,7 +259,7 @@ fn agent_fetch_arguments(
     } else {
         to_strings(["--cluster", &source.cluster, "--from", &source.backup])
     });
-    let backed_up = source.backed_up.iter();
+    let backed_up = source.backed_up.iter().chain(&source.abandoned);
     arguments.extend(backed_up.flat_map(|dir| ["--backed-up".to_owned(), dir.clone()]));
     let flags = [
         ("--by-name", source.by_name),
@@ -261,10 +275,7 @@ fn agent_fetch_arguments(
     if source.through_log {
         arguments.extend(to_strings(["--named", &source.backup]));
     }
-    if let Some(replaces) = &source.replaces {
-        let own = desired.identity.namespace_name_and_uid();
-        arguments.extend(to_strings(["--in-place-of", &own, "--replaces", replaces]));
-    }
+    arguments.extend(source.replaces.iter().flat_map(|id| to_strings(["--replaces", id])));
     arguments.extend(source.discarded.iter().flat_map(|id| to_strings(["--discarded", id])));
     // Drills keep the exact revision, because they compare it.
     if !source.exact {
@@ -279,7 +290,10 @@ fn agent_fetch_arguments(
 ///
 /// It is derived from the clock, because no etcd sustains 10,000 writes per second. The value has 14 digits because Lua's
 /// JSON rounds longer ones, and a watch from a rounded revision misses events.
-fn first_revision_after_restore(old_cluster_revision: Option<i64>, now: Timestamp) -> i64 {
+pub(super) fn first_revision_after_restore(
+    old_cluster_revision: Option<i64>,
+    now: Timestamp,
+) -> i64 {
     let from_clock = now.as_microsecond() / 100;
     // The clock is behind now, or was ahead during an earlier restore.
     let ahead_of_clock = old_cluster_revision.filter(|it| *it >= from_clock);

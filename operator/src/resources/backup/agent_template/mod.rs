@@ -235,12 +235,14 @@ pub(super) fn agent_resources(resources: &ResourceRequirements) -> Value {
 /// Returns `spec.backup.resources`, or else the members' resources with small requests. A backup pod must fit beside a
 /// member that fills its node.
 pub(crate) fn backup_pod_resources(spec: &EtcdClusterSpec) -> ResourceRequirements {
-    if let Some(own) = spec.backup.as_ref().and_then(|it| it.resources.clone()) {
-        return own;
-    }
-    let mut resources = spec.resources.clone();
+    let own = spec.backup.as_ref().and_then(|it| it.resources.clone());
+    own.unwrap_or_else(|| with_small_requests(&spec.resources))
+}
+
+pub(super) fn with_small_requests(of_members: &ResourceRequirements) -> ResourceRequirements {
+    let mut resources = of_members.clone();
     for (name, default) in DEFAULT_AGENT_REQUESTS {
-        if let Some(request) = effective_request(&spec.resources, name) {
+        if let Some(request) = effective_request(of_members, name) {
             let request = min_quantity(request, &Quantity(default.to_owned())).clone();
             resources.requests.get_or_insert_default().insert(name.to_owned(), request);
         }
