@@ -39,19 +39,16 @@ type result struct {
 	acknowledged []string
 }
 
-// newDialer returns the manual's dialer, which reconnects without DNS while the Service keeps its address.
+// newDialer returns the manual's dialer, which falls back to the last address if DNS fails.
 func newDialer() func(context.Context, string) (net.Conn, error) {
 	var resolved sync.Map
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	return func(ctx context.Context, name string) (net.Conn, error) {
-		if address, ok := resolved.Load(name); ok {
-			if conn, err := dialer.DialContext(ctx, "tcp", address.(string)); err == nil {
-				return conn, nil
-			}
-		}
 		conn, err := dialer.DialContext(ctx, "tcp", name)
 		if err == nil {
 			resolved.Store(name, conn.RemoteAddr().String())
+		} else if address, ok := resolved.Load(name); ok {
+			return dialer.DialContext(ctx, "tcp", address.(string))
 		}
 		return conn, err
 	}

@@ -113,7 +113,7 @@ impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Node => "add a node that has room for a member and can mount its volume",
-            Self::UncordonedNode => "uncordon or drain the node",
+            Self::UncordonedNode => "uncordon, relieve or drain the node",
             Self::RunningMember => "bring the member back",
             Self::MetricsAccess => "let the operator read the members' metrics",
             Self::ValidSpec => "correct the spec",

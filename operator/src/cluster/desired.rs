@@ -148,8 +148,10 @@ pub struct RestoreSource {
     /// The data directory that an earlier restore replaced and left on the first member's volume. Set only if that data
     /// is backed up, in which case this restore may delete the directory.
     pub backed_up: Option<String>,
-    /// The data directory of a restore of another backup that was never finished.
-    pub abandoned: Option<String>,
+    /// The data directories of unfinished and cancelled restores.
+    pub abandoned: Vec<String>,
+    /// The UID of the EtcdBackup, if the source is one.
+    pub backup_uid: Option<String>,
     /// Whether the restored cluster keeps the backup's revision. Restore tests need this to compare hashes. Otherwise
     /// the revision jumps ahead, so that clients notice the restore even if they have seen later revisions.
     pub exact: bool,

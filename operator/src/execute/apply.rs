@@ -195,6 +195,7 @@ impl Executor<'_> {
             if self.is_claim_template_too_small(plan, live) || deletes_pvcs || has_owner {
                 self.create_missing_pvcs(plan, live, membership).await?;
             }
+            self.create_pvc_of_candidate(plan, live, membership).await?;
             // On a slow API server, the writes above take seconds.
             if self.has_stopping_pods_become_unsafe(plan, observed).await {
                 tracing::debug!(
@@ -392,7 +393,6 @@ impl Executor<'_> {
         membership: &MemberListSource<'_>,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
-        // Only members get a PVC. A PVC at any other ordinal would be mistaken for the leftover of a removed member.
         let members = plan.config.iter().flat_map(BTreeMap::keys);
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
         let missing = members.filter(|ordinal| !live.claims.contains_key(ordinal));
@@ -400,30 +400,47 @@ impl Executor<'_> {
         if missing.is_empty() || !self.are_spec_and_member_list_up_to_date(membership).await? {
             return Ok(());
         }
-        let class = first_volume_claim_template(live)
-            .and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
-        let class = first_volume_claim_template(live).map(|_| &class);
-        let size = self.size_for_new_pvc(plan, live);
-        try_join_all(missing.into_iter().map(|name| self.create_pvc_if_absent(name, class, size)))
-            .await?;
-        Ok(())
+        let create = |name: String| {
+            let claim = self.render_pvc(&name, plan, live);
+            self.create_object_if_missing::<PersistentVolumeClaim>(name, claim)
+        };
+        try_join_all(missing.into_iter().map(create)).await.map(drop)
     }
 
-    /// Creates a PVC unless it exists, and returns `true` if it was created. If `class` is `Some`, it overrides the
-    /// spec's StorageClass. `Some(&None)` creates the PVC without a `storageClassName`.
-    pub(super) async fn create_pvc_if_absent(
+    /// A rejection must not block the plan's action. The status reports it once the candidate's pod is overdue.
+    async fn create_pvc_of_candidate(
         &self,
-        name: String,
-        class: Option<&Option<String>>,
-        size: &Quantity,
-    ) -> Result<bool, WriteFailed> {
-        let mut claim = stateful_set::claim_with_owner_reference(self.desired, name.clone(), size);
-        if let Some(class) = class {
+        plan: &Plan,
+        live: &LiveObjects,
+        membership: &MemberListSource<'_>,
+    ) -> Result<(), WriteFailed> {
+        let Some(ordinal) = plan.candidate.filter(|it| !live.claims.contains_key(it)) else {
+            return Ok(());
+        };
+        if !self.are_spec_and_member_list_up_to_date(membership).await? {
+            return Ok(());
+        }
+        let name = self.desired.identity.pvc_name(ordinal);
+        let mut claim = self.render_pvc(&name, plan, live);
+        claim["metadata"]["annotations"][stateful_set::FOR_NEW_MEMBER_ANNOTATION] = json!("true");
+        match self.create_object_if_missing::<PersistentVolumeClaim>(name, claim).await {
+            Err(failed) if failed.wait_reason_if_permanent().is_none() => Err(failed),
+            _ => Ok(()),
+        }
+    }
+
+    /// The PVC has the StorageClass of the claim template, if there is one, even if that names none.
+    fn render_pvc(&self, name: &str, plan: &Plan, live: &LiveObjects) -> Value {
+        let size = self.size_for_new_pvc(plan, live);
+        let mut claim =
+            stateful_set::claim_with_owner_reference(self.desired, name.to_owned(), size);
+        if let Some(template) = first_volume_claim_template(live) {
+            let class = template.spec.as_ref().and_then(|it| it.storage_class_name.as_deref());
             claim["spec"]["storageClassName"] = json!(class);
             claim["metadata"]["annotations"][stateful_set::ORIGINAL_STORAGE_REQUEST_ANNOTATION] =
-                json!(stateful_set::format_class_and_size(class.as_deref(), size));
+                json!(stateful_set::format_class_and_size(class, size));
         }
-        self.create_object_if_missing::<PersistentVolumeClaim>(name, claim).await
+        claim
     }
 
     pub(super) async fn create_object_if_missing<K: NamespacedResource>(

@@ -84,7 +84,10 @@ pub(crate) use backups::{
     latest_backup::cluster_name_of_backup_pod,
     pre_restore_backup::{ParsedBeforeRestoreAnnotation, annotation_value_for_pre_restore_backup},
     restore_annotation::OUTAGE_START_TIME_PREFIX,
-    restores::{describe_restore_rejection, first_member_data_dir, has_member_0_been_restored},
+    restores::{
+        describe_restore_rejection, first_member_data_dir, has_member_0_been_restored,
+        unused_data_dirs,
+    },
 };
 pub(crate) use caches::CachesSynced;
 pub(crate) use caches::fetch_uncached_objects;
@@ -279,6 +282,7 @@ pub struct PodView {
     /// The end of the grace period, if the pod is being deleted gracefully.
     pub gone_by: Option<Timestamp>,
     pub stateful_set_revision: Option<String>,
+    pub scheduled: Option<Timestamp>,
     /// When the pod was scheduled, if its kubelet has not reported on it yet.
     pub awaits_kubelet_since: Option<Timestamp>,
     /// Whether the etcd container is running.
@@ -423,8 +427,10 @@ pub struct ClaimView {
     pub home: VolumeReachability,
     /// How the data on this PVC is kept. Set only if its member was dropped in a recovery from quorum loss.
     pub kept: Option<DroppedMemberDataRetention>,
-    /// Name of the backup that a restore has begun to write to this PVC, but has not finished.
-    pub restoring: Option<String>,
+    /// Whether the operator created the PVC for a member that had not joined yet.
+    pub is_for_new_member: bool,
+    /// The data directories that restores have begun to write, and that no member uses.
+    pub unused_data_dirs: Vec<String>,
     /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.

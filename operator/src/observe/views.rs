@@ -38,10 +38,10 @@ use crate::{
         rendering,
         seed_pod::{INITIAL_MEMBER_LIMIT_ANNOTATION, SPEC_AT_PVC_CREATION_ANNOTATION},
         stateful_set::{
-            BACKED_UP_DATA_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION,
+            BACKED_UP_DATA_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION, FOR_NEW_MEMBER_ANNOTATION,
             ORIGINAL_STORAGE_REQUEST_ANNOTATION, REPLACED_BYTES_ANNOTATION,
-            REPLACED_CLUSTER_ID_ANNOTATION, RESTORE_IN_PROGRESS_ANNOTATION,
-            RESTORED_BACKUP_NAME_ANNOTATION, RETAIN_PVC_ANNOTATION_VALUE,
+            REPLACED_CLUSTER_ID_ANNOTATION, RESTORED_BACKUP_NAME_ANNOTATION,
+            RETAIN_PVC_ANNOTATION_VALUE, UNUSED_DATA_DIRS_ANNOTATION,
         },
         tls,
         wal_commit::{COMMIT_WAL_CONTAINER, COMMITS_WAL_ANNOTATION},
@@ -59,6 +59,11 @@ pub(super) fn pod_views<P: Borrow<Pod>>(
         Some((ordinal, pod_view(it.borrow())))
     });
     found.collect()
+}
+
+/// Normalizes the names, so that an edited annotation cannot name any other directory.
+fn parse_data_dirs(list: &str) -> Vec<String> {
+    list.split(' ').filter_map(super::parse_member_id).map(|id| format!("{id:016x}")).collect()
 }
 
 pub(super) fn pod_view(pod: &Pod) -> PodView {
@@ -81,6 +86,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         terminating: pod.metadata.deletion_timestamp.is_some(),
         gone_by: pod.metadata.deletion_timestamp.as_ref().filter(|_| is_graceful).map(|it| it.0),
         stateful_set_revision: pod.labels().get(REVISION_LABEL).cloned(),
+        scheduled: scheduled.and_then(|it| Some(it.last_transition_time.as_ref()?.0)),
         awaits_kubelet_since: unreported.and_then(|it| Some(it.last_transition_time.as_ref()?.0)),
         running: state.is_some_and(|state| state.running.is_some()),
         not_running_reason: unscheduled.or(waiting),
@@ -204,7 +210,11 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         // `Lost` means that the PVC's volume no longer exists.
         home: if phase == Some("Lost") { Gone } else { Unknown },
         owned: is_owned_by_cluster(claim, identity),
-        restoring: annotations.get(RESTORE_IN_PROGRESS_ANNOTATION).cloned(),
+        is_for_new_member: annotations.contains_key(FOR_NEW_MEMBER_ANNOTATION),
+        unused_data_dirs: annotations
+            .get(UNUSED_DATA_DIRS_ANNOTATION)
+            .map(|it| parse_data_dirs(it))
+            .unwrap_or_default(),
         restored: annotations.get(RESTORED_BACKUP_NAME_ANNOTATION).cloned(),
         replaces: annotations.get(REPLACED_CLUSTER_ID_ANNOTATION).cloned(),
         replaced_bytes: annotations.get(REPLACED_BYTES_ANNOTATION).and_then(|it| it.parse().ok()),

@@ -96,6 +96,8 @@ pub struct Plan {
     pub config: Option<BTreeMap<String, String>>,
     /// The desired StatefulSet replicas. `None` leaves the StatefulSet unchanged, or absent.
     pub replicas: Option<u32>,
+    /// The ordinal whose pod and PVC are for a new member that has not joined yet.
+    pub candidate: Option<u32>,
     /// Number of voters that the PodDisruptionBudget protects.
     pub protected_voters: u32,
     /// The one change to make, if any.
@@ -427,6 +429,7 @@ fn plan_from_rules(cluster: &ClusterWithKnownMembers<'_>, now: Timestamp) -> Pla
     let (step, rule) = rules::evaluate_rules_and_name_deciding_rule(cluster, now);
     let mut plan = Plan {
         replicas: Some(vacancy::replicas(cluster, &target, now)),
+        candidate: vacancy::candidate_with_pod(cluster, &target, now),
         protected_voters: count_protected_voters(cluster, &step),
         shrinks_volumes: storage::outdated_volumes::should_shrink_volumes(desired, observed),
         membership_change: progress::record_progress(cluster, &target, now),

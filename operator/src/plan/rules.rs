@@ -138,10 +138,10 @@ pub(super) fn evaluate_rules_and_name_deciding_rule(
                 addition = Some((action, Some(name)));
             }
             action @ PlannerRuleOutcome::Act(_) => return (action, Some(name)),
-            // A restart would compete with the new pod. The wait is short, because it becomes `NoRoom`.
-            wait @ PlannerRuleOutcome::Wait(Waiting::CandidatePending { .. })
-                if !has_unhealthy_voter && !observed.has_nospace_alarm() =>
-            {
+            // A restart would compete with the new pod.
+            wait @ PlannerRuleOutcome::Wait(Waiting::CandidatePending {
+                is_brief: true, ..
+            }) if !has_unhealthy_voter && !observed.has_nospace_alarm() => {
                 return (wait, Some(name));
             }
             PlannerRuleOutcome::Wait(reason) => waiting = waiting.or(Some((reason, name))),

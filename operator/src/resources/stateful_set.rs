@@ -66,14 +66,25 @@ pub(crate) const REPLACED_BYTES_ANNOTATION: &str = "etcd.etcd.io/replaced-bytes"
 /// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORE_IN_PROGRESS_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
+/// The PVC annotation that lists the data directories of unfinished and cancelled restores, which the next restore deletes.
+pub(crate) const UNUSED_DATA_DIRS_ANNOTATION: &str = "etcd.etcd.io/unused-data";
+
+/// The annotation of a PVC that the operator created for a member that had not joined yet.
+pub(crate) const FOR_NEW_MEMBER_ANNOTATION: &str = "etcd.etcd.io/for-new-member";
+
 /// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC
 /// has changed since it was observed. Otherwise a stale observation could mark a completed restore as running again.
 pub(crate) fn patch_to_mark_restore_started(
     uid: &str,
     resource_version: &str,
     backup: &str,
+    unused_dirs: &[String],
 ) -> Value {
-    annotation_patch(uid, resource_version, json!({RESTORE_IN_PROGRESS_ANNOTATION: backup}))
+    let annotations = json!({
+        RESTORE_IN_PROGRESS_ANNOTATION: backup,
+        UNUSED_DATA_DIRS_ANNOTATION: unused_dirs.join(" "),
+    });
+    annotation_patch(uid, resource_version, annotations)
 }
 
 /// Returns the patch that annotates a PVC to mark its restore as complete. The API server rejects the patch if the
@@ -92,6 +103,7 @@ pub(crate) fn patch_to_mark_restore_completed(
         BACKED_UP_DATA_DIR_ANNOTATION: backed_up_dir,
         REPLACED_BYTES_ANNOTATION: replaced_bytes.map(|it| it.to_string()),
         RESTORE_IN_PROGRESS_ANNOTATION: null,
+        UNUSED_DATA_DIRS_ANNOTATION: null,
     });
     annotation_patch(uid, resource_version, annotations)
 }
@@ -101,8 +113,13 @@ pub(crate) fn patch_to_mark_restore_completed(
 pub(crate) const BACKUP_NAME_OF_DISCARDED_RESTORE: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
-pub(crate) fn patch_to_mark_restore_discarded(uid: &str, resource_version: &str) -> Value {
+pub(crate) fn patch_to_mark_restore_discarded(
+    uid: &str,
+    resource_version: &str,
+    unused_dirs: &[String],
+) -> Value {
     let annotations = json!({
+        UNUSED_DATA_DIRS_ANNOTATION: unused_dirs.join(" "),
         RESTORED_BACKUP_NAME_ANNOTATION: BACKUP_NAME_OF_DISCARDED_RESTORE,
         REPLACED_BYTES_ANNOTATION: null,
     });

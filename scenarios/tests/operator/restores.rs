@@ -380,8 +380,8 @@ fn aborted_restore_of_a_corrupt_backup_keeps_the_original_data() {
         request_backup(&stage, "b").await;
         wait_for_backup(&stage, "b").await;
         stage.put(0, "later", "too").await;
-        let id = restore_in_place(&stage, "b").await;
-        // Earlier damage would be found before the members stop.
+        let id = restore_in_place(&stage, "b/anyway").await;
+        // Earlier damage, or any damage without `/anyway`, would be found before the members stop.
         let is_stopping = async || stage.status().await["restore"]["phase"] == "Restoring";
         stage.until("stopping", is_stopping).await;
         corrupt_backup(&stage, "b").await;

@@ -21,14 +21,15 @@ use crate::{
         ActionDeferralReason, ExecutionStepResult, Executor, ObservedVersion, WriteFailed,
         create_agent_pod_if_absent, new_write_error,
     },
-    observe::{Observed, first_member_data_dir},
+    observe::{ClaimView, Observed, first_member_data_dir, unused_data_dirs},
     plan::RestoreStep,
     resources::{
         FIELD_MANAGER,
         backup::agent_pod::{marker_pods, restore_pod, restore_pod_name, with_pull_policy},
         stateful_set::{
-            patch_to_adopt_claim, patch_to_hold_back_member, patch_to_mark_restore_completed,
-            patch_to_mark_restore_discarded, patch_to_mark_restore_started,
+            claim_with_owner_reference, patch_to_adopt_claim, patch_to_hold_back_member,
+            patch_to_mark_restore_completed, patch_to_mark_restore_discarded,
+            patch_to_mark_restore_started,
         },
     },
 };
@@ -107,8 +108,13 @@ impl Executor<'_> {
             return Ok(());
         }
         let version = observed.claims.get(&0).map(|it| it.revision.as_str());
-        let change =
-            Patch::Merge(patch_to_mark_restore_discarded(uid, version.unwrap_or_default()));
+        let backup = observed.claims.get(&0).and_then(|it| it.restored.as_deref());
+        let unused = unused_data_dirs(&self.desired.identity, observed, backup);
+        let change = Patch::Merge(patch_to_mark_restore_discarded(
+            uid,
+            version.unwrap_or_default(),
+            &unused,
+        ));
         let (name, params) = (self.desired.identity.pvc_name(0), PatchParams::apply(FIELD_MANAGER));
         let claims = self.namespaced_api::<PersistentVolumeClaim>();
         claims.patch(&name, &params, &change).await.map(drop)
@@ -121,17 +127,17 @@ impl Executor<'_> {
         let Some((source, image)) = source.zip(self.agent_image) else {
             return Ok(Err(ActionDeferralReason::Stale("the backup")));
         };
-        let name = self.desired.identity.pvc_name(0);
         let claimed = match observed.claims.get(&0) {
             Some(claim) => {
-                let change =
-                    patch_to_mark_restore_started(&claim.uid, &claim.revision, &source.backup);
-                self.patch_member_pvc(0, change).await?
+                self.patch_member_pvc(0, self.patch_to_start_restore(claim, source, observed))
+                    .await?
             }
-            None if self.create_pvc_if_absent(name, None, &self.desired.storage_size).await? => {
-                Ok(())
+            None => {
+                let (name, size) = (self.desired.identity.pvc_name(0), &self.desired.storage_size);
+                let claim = claim_with_owner_reference(self.desired, name.clone(), size);
+                let is_new = self.create_object_if_missing::<PersistentVolumeClaim>(name, claim);
+                is_new.await?.then_some(()).ok_or(ActionDeferralReason::Stale("the PVC"))
             }
-            None => Err(ActionDeferralReason::Stale("the PVC")),
         };
         if claimed.is_err() {
             return Ok(claimed);
@@ -142,6 +148,16 @@ impl Executor<'_> {
             create_agent_pod_if_absent(&self.namespaced_api(), pod, &self.desired.resources).await;
         made.map_err(|source| new_write_error("create", "Pod", name, source))?;
         Ok(Ok(()))
+    }
+
+    pub(super) fn patch_to_start_restore(
+        &self,
+        claim: &ClaimView,
+        source: &RestoreSource,
+        observed: &Observed,
+    ) -> Value {
+        let unused = unused_data_dirs(&self.desired.identity, observed, Some(&source.backup));
+        patch_to_mark_restore_started(&claim.uid, &claim.revision, &source.backup, &unused)
     }
 
     /// Creates the pods that leave the markers. A rejection is only logged, because it must not block the restore.

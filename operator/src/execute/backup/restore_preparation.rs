@@ -10,14 +10,14 @@ use crate::{
     cluster::desired::RestoreSource,
     error::{error_chain_to_string, status_if_permanently_rejected},
     execute::{Executor, create_agent_pod_if_absent},
-    observe::{Observed, why_restore_pod_has_no_node},
+    k8s::quantity,
+    observe::{ClaimView, Observed, why_restore_pod_has_no_node},
     resources::{
         FIELD_MANAGER,
         backup::agent_pod::{
             pod_with_given_requests, preparation_fingerprint, restore_pod_beside_member,
             with_pull_policy,
         },
-        stateful_set::patch_to_mark_restore_started,
     },
 };
 
@@ -34,11 +34,7 @@ impl Executor<'_> {
         let Some(source) = source.filter(|it| it.replaces.is_some() && may_serve) else { return };
         let obstacle = self.why_restore_pod_could_not_run(source, observed).await;
         let is_possible = match self.render_pod_beside_member(source, observed) {
-            // The members may use up the namespace's quota until they stop.
-            Some(pod) => {
-                let admitted = self.dry_run_agent_pod(pod).await;
-                !admitted.is_err_and(|it| status_if_permanently_rejected(&it).is_some())
-            }
+            Some(pod) => self.can_pod_run_beside_member(pod, observed).await,
             None => false,
         };
         observed.restore_pod_obstacle = obstacle;
@@ -47,7 +43,22 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns `None` if the restore needs another volume or another etcd image than the first member has.
+    /// The members may use up the namespace's quota, and the first member's node may not mount the backup volume. After
+    /// a transient error the answer is yes, because no would let the members stop.
+    async fn can_pod_run_beside_member(&self, pod: Value, observed: &Observed) -> bool {
+        let (kube, identity) = (&self.backend.kube, &self.desired.identity);
+        match self.dry_run_agent_pod(pod).await {
+            Ok(pod) => {
+                let spec = pod.spec.unwrap_or_default();
+                let obstacle = why_restore_pod_has_no_node(kube, identity, spec, observed).await;
+                !obstacle.is_ok_and(|it| it.is_some())
+            }
+            Err(error) => status_if_permanently_rejected(&error).is_none(),
+        }
+    }
+
+    /// Returns `None` if the restore needs another volume or another etcd image than the first member has, or could fill
+    /// the volume under that member.
     fn render_pod_beside_member(
         &self,
         source: &RestoreSource,
@@ -56,17 +67,19 @@ impl Executor<'_> {
         let (desired, request) = (self.desired, observed.restore_request.as_ref()?);
         let claim = observed.claims.get(&0).filter(|it| !it.terminating && it.bound)?;
         let pod = observed.pods.get(&0).filter(|it| it.image.as_ref() == Some(&desired.image))?;
+        let source = with_facts_of_old_cluster(source, observed);
         if observed.is_backup_volume_elsewhere
+            || !has_room_beside_member(claim, &source, observed)
             || desired.postponed_version.is_some()
             || request.preparation.is_skipped
         {
             return None;
         }
-        let fingerprint = preparation_fingerprint(desired, &request.value, &claim.uid);
+        let fingerprint = preparation_fingerprint(desired, &request.value, &claim.uid, &source);
         let pod = restore_pod_beside_member(
             desired,
             (self.agent_image?, self.agent_variables),
-            &with_facts_of_old_cluster(source, observed),
+            &source,
             (pod.node.as_ref()?, fingerprint),
             self.backend.clock.now(),
         );
@@ -81,7 +94,7 @@ impl Executor<'_> {
         let source = observed.restore.as_ref().and_then(|it| it.source.as_ref().ok());
         let Some((source, claim)) = source.zip(observed.claims.get(&0)) else { return Ok(()) };
         let Some(pod) = self.render_pod_beside_member(source, observed) else { return Ok(()) };
-        let change = patch_to_mark_restore_started(&claim.uid, &claim.revision, &source.backup);
+        let change = self.patch_to_start_restore(claim, source, observed);
         let (name, params) = (self.desired.identity.pvc_name(0), PatchParams::apply(FIELD_MANAGER));
         let claims = self.namespaced_api::<PersistentVolumeClaim>();
         claims.patch(&name, &params, &Patch::Merge(change)).await?;
@@ -129,4 +142,16 @@ impl Executor<'_> {
             (answer, _) => answer,
         }
     }
+}
+
+/// The restored member's two WAL files, and up to six of the serving member, at 64 MB each.
+const WAL_BYTES_OF_BOTH_MEMBERS: i64 = 512 << 20;
+
+fn has_room_beside_member(claim: &ClaimView, source: &RestoreSource, observed: &Observed) -> bool {
+    // A defragmentation copies the database, and an earlier restore may have left one that has no backup.
+    let copies = 2 + i64::from(claim.replaces.is_some() && source.backed_up.is_none());
+    let current = observed.status.largest_database_bytes().unwrap_or_default() * copies;
+    let needed = source.size.map(|it| i128::from(it + current + WAL_BYTES_OF_BOTH_MEMBERS));
+    let capacity = claim.capacity.as_ref().and_then(quantity::parse_as_whole_units);
+    needed.zip(capacity).is_some_and(|(needed, capacity)| needed <= capacity)
 }

@@ -13,8 +13,8 @@ use super::{
     preparation::{PreparedData, classify_prepared_data},
     restore_annotation::{ParsedRestoreAnnotation, parse_restore_annotation},
     restores::{
-        InPlaceRestoreRequest, RestoreView, abandoned_data_dir, has_member_0_been_restored,
-        leftover_data_dir,
+        InPlaceRestoreRequest, RestoreView, has_member_0_been_restored, leftover_data_dir,
+        unused_data_dirs,
     },
     skip_backup::may_skip_pre_restore_backup,
 };
@@ -156,7 +156,13 @@ impl RestoreRequestResolver<'_> {
         let pod = self.stores.cached_restore_pod(&self.desired.identity);
         request.preparation.data = view.pod.as_ref().and_then(|seen| {
             match pod.filter(|it| it.metadata.uid.as_ref() == Some(&seen.uid)) {
-                Some(pod) => classify_prepared_data(&pod, value, self.desired, observed, now),
+                Some(pod) => classify_prepared_data(
+                    &pod,
+                    (value, view.source.as_ref().ok()),
+                    self.desired,
+                    observed,
+                    now,
+                ),
                 None => Some(PreparedData::Outdated),
             }
         });
@@ -266,14 +272,13 @@ impl RestoreRequestResolver<'_> {
         request.preparation.is_skipped = parsed.anyway;
         let source = RestoreSource {
             replaces: Some(cluster_id.to_owned()),
+            abandoned: unused_data_dirs(&self.desired.identity, observed, None),
             backed_up: leftover_data_dir(&self.desired.identity, observed),
             ..match parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX) {
                 Some(target) => self.resolve_point_in_time(target, parsed.backup).await?,
                 None => self.resolve_backup(parsed.backup).await?,
             }
         };
-        let abandoned = abandoned_data_dir(&self.desired.identity, observed, &source.backup);
-        let source = RestoreSource { abandoned, ..source };
         if has_member_0_been_restored(&self.desired.identity, observed) {
             // The old data is no longer served, so it cannot be backed up.
             return Ok((source, PreRestoreBackupProgress::Done));
@@ -365,7 +370,7 @@ impl RestoreRequestResolver<'_> {
             let hint = hint.map_or_else(String::new, |hint| format!(". Hint: {hint}"));
             format!("there is no EtcdBackup named {name} in namespace {namespace}{hint}")
         })?;
-        let spec = backup.spec;
+        let (spec, backup_uid) = (backup.spec, backup.metadata.uid);
         let status = backup.status.unwrap_or_default();
         let is_unknown = status.attempts == 0 && status.store.is_none();
         if is_unknown
@@ -391,6 +396,7 @@ impl RestoreRequestResolver<'_> {
                     cluster,
                     backup: name.to_owned(),
                     by_name: true,
+                    backup_uid,
                     size: status.size,
                     etcd_version: status.etcd_version.and_then(|it| it.parse().ok()),
                     through_log,

@@ -3,6 +3,8 @@
 //! Invariants: the annotation names an etcd cluster ID, so it applies only to the intended cluster. A restore changes
 //! the cluster's ID, so the annotation takes effect only once.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -100,16 +102,18 @@ pub(crate) fn first_member_data_dir(
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
-/// Returns the data directory that an unfinished restore of another backup than `backup` left on member 0's volume. No
-/// member has run in it.
-pub(super) fn abandoned_data_dir(
+/// Returns the data directories on member 0's volume that the next restore may delete, including that for `backup`.
+pub(crate) fn unused_data_dirs(
     identity: &ClusterIdentity,
     observed: &Observed,
-    backup: &str,
-) -> Option<String> {
-    let other = observed.claims.get(&0)?.restoring.as_ref().filter(|it| *it != backup)?;
-    let replaces = Some(observed.status.cluster_id.as_ref()?);
-    Some(format!("{:016x}", identity.cluster_and_member_id_after_restore(other, replaces).1))
+    backup: Option<&str>,
+) -> Vec<String> {
+    let replaces = observed.status.cluster_id.as_ref();
+    let own = backup.map(|it| identity.cluster_and_member_id_after_restore(it, replaces).1);
+    let listed = observed.claims.get(&0).into_iter().flat_map(|it| it.unused_data_dirs.clone());
+    let dirs: BTreeSet<String> = listed.chain(own.map(|id| format!("{id:016x}"))).collect();
+    let in_use = first_member_data_dir(identity, observed);
+    dirs.into_iter().filter(|it| Some(it) != in_use.as_ref()).collect()
 }
 
 /// Returns the old data directory that the last in-place restore left on member 0's volume. Returns `None` if that

@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{deleted_claim, spread, target::Target, vacancy};
+use super::{blank, deleted_claim, spread, target::Target, vacancy};
 use crate::{
     observe::{ClaimView, DroppedMemberDataRetention, PodView, VolumeReachability},
     plan::{
@@ -77,7 +77,7 @@ fn delete_pvc_of_removed_member(
     target: &Target<'_>,
     now: Timestamp,
 ) -> Option<Action> {
-    let is_blank = |ordinal| vacancy::is_blank(cluster, ordinal, now);
+    let is_blank = |ordinal| blank::is_volume_blank(cluster, ordinal, now);
     if let Some(keep) = recover::action_to_retain_leftover_volume(cluster, is_blank) {
         return Some(keep);
     }
@@ -118,12 +118,16 @@ fn is_due_for_deletion(
     let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
     let pod = observed.pods.get(&ordinal);
     if ordinal >= vacancy::replicas(cluster, target, now) {
-        return pod.is_none_or(|pod| pod.terminating);
+        let is_for_next_pod = claim.is_for_new_member
+            && claim.bound
+            && target.needs_member(cluster, ordinal)
+            && blank::is_volume_blank(cluster, ordinal, now);
+        return !is_for_next_pod && pod.is_none_or(|pod| pod.terminating);
     }
     if vacancy::candidate(cluster, target) == Some(ordinal) {
         // The deletion would make the scheduler try the voter too early, and then back off while the node is free.
         let is_in_the_way = displacing_pod::voter_that_may_need_node_of(cluster, ordinal).is_some();
-        return !is_in_the_way && !vacancy::is_blank(cluster, ordinal, now);
+        return !is_in_the_way && !blank::is_volume_blank(cluster, ordinal, now);
     }
     ordinal < desired.size
         && (!pod.is_some_and(|pod| is_pvc_new_and_unused(claim, pod))

@@ -4,6 +4,7 @@
 //! towards that target, with [`learner`], [`vacancy`], [`departure`] and [`leftovers`]. [`progress`] is what the status
 //! remembers in between.
 
+mod blank;
 pub(super) mod corruption;
 pub(super) mod data_loss;
 pub(super) mod deleted_claim;

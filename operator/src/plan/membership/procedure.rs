@@ -49,8 +49,9 @@ pub(in crate::plan) fn next_membership_step(
     // Of several waits, this one must reach the caller, which then holds back restarts.
     if is_healthy
         && matches!(step, PlannerRuleOutcome::Wait(_))
-        && let pending @ PlannerRuleOutcome::Wait(Waiting::CandidatePending { .. }) =
-            vacancy::fill_vacancy(cluster, &target, now)
+        && let pending @ PlannerRuleOutcome::Wait(Waiting::CandidatePending {
+            is_brief: true, ..
+        }) = vacancy::fill_vacancy(cluster, &target, now)
     {
         return pending;
     }

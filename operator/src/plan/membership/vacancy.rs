@@ -4,33 +4,28 @@
 //! volume. A candidate also shows whether the successor of a dead voter has room.
 //!
 //! Invariant: a new member yields. It gives up a node that a voter may need, and delays no repair. It delays a restart
-//! only until the status records that it has no room.
+//! only while it is being scheduled.
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
+    blank::is_blank,
     corruption,
-    data_loss::last_exit_cause,
     failed_nodes::{failed_node_of, recorded_failed_nodes},
     spare::why_replacement_must_wait,
-    spread, steps,
+    steps,
     target::{Departure, Target},
 };
 use crate::{
-    etcd::exit_cause::ExitCause,
-    observe::{ClaimView, DroppedMemberDataRetention, Observed, PodView, VolumeReachability},
+    observe::{ClaimView, Observed, PodView},
     plan::{
         Action, ClusterWithKnownMembers, RestartReason, Waiting,
         outcome::PlannerRuleOutcome,
-        pods::{displacing_pod, fence, restart, rollout, unusable_pod},
+        pods::{displacing_pod, fence, restart, rollout},
         recovery::recover,
-        storage::outdated_volumes,
         text::trim_full_stop,
     },
 };
-
-/// A PVC that is this much older than its pod was bound for an earlier pod, perhaps to a node that a voter now has.
-const MAX_CANDIDATE_PVC_HEAD_START: SignedDuration = SignedDuration::from_secs(10);
 
 const RELAXED_RULE_ADVICE: &str = "The other members keep their anti-affinity until they restart, which \
     waits for a maintenance window. To start now, approve maintenance-approved-at";
@@ -89,6 +84,16 @@ pub(in crate::plan) fn replicas(
     cluster.replicas_to_cover_all_members().max(candidate.map_or(0, |it| it + 1))
 }
 
+/// Returns the candidate if it is to have a pod and a PVC now.
+pub(in crate::plan) fn candidate_with_pod(
+    cluster: &ClusterWithKnownMembers<'_>,
+    target: &Target<'_>,
+    now: Timestamp,
+) -> Option<u32> {
+    candidate(cluster, target)
+        .filter(|it| *it < replicas(cluster, target, now) && is_blank(cluster, *it, now))
+}
+
 /// A node's clock may be ahead.
 fn is_within(time: Option<Timestamp>, period: SignedDuration, now: Timestamp) -> bool {
     time.is_some_and(|it| now.duration_since(it).abs() < period)
@@ -145,53 +150,6 @@ pub(super) fn why_new_member_has_no_room(
     let timeout = if pod.is_unschedulable() { SCHEDULING_TIMEOUT } else { BINDING_TIMEOUT };
     let is_late = now.duration_since(pod.created?) >= timeout;
     (is_waiting && is_late).then(|| observed.unresponsive_reason(ordinal))
-}
-
-/// Whether the pod and the PVC with this ordinal, as far as they exist, are unused and suit a new member.
-pub(super) fn is_blank(
-    cluster: &ClusterWithKnownMembers<'_>,
-    ordinal: u32,
-    now: Timestamp,
-) -> bool {
-    let observed = cluster.observed;
-    let is_pod_blank = |pod: &PodView| {
-        let is_unused = !pod.joined
-            && !pod.ready
-            && (pod.last_exit.is_none()
-                || last_exit_cause(pod) == Some(ExitCause::NoConfiguration));
-        is_unused
-            && !pod.terminating
-            && !unusable_pod::will_never_get_volume(observed, ordinal, now)
-            && failed_node_of(pod, now).is_none()
-            // Also before the StatefulSet controller has seen a change, or lowering the replicas would undo itself.
-            && observed.stateful_set.as_ref().is_none_or(|it| it.template == pod.template)
-    };
-    observed.pods.get(&ordinal).is_none_or(is_pod_blank)
-        && observed
-            .claims
-            .get(&ordinal)
-            .is_none_or(|it| is_claim_blank(cluster, (ordinal, it), now))
-}
-
-fn is_claim_blank(
-    cluster: &ClusterWithKnownMembers<'_>,
-    (ordinal, claim): (u32, &ClaimView),
-    now: Timestamp,
-) -> bool {
-    let ClusterWithKnownMembers { desired, observed, .. } = *cluster;
-    // A missing pod would be created now, unless Kubernetes rejects it.
-    let next_pod = (!observed.refused_pods.contains_key(&ordinal)).then_some(now);
-    let times = claim.created.zip(observed.pods.get(&ordinal).map_or(next_pod, |it| it.created));
-    let is_used = claim.data_of.is_some()
-        || claim.kept.is_some()
-        || times
-            .is_some_and(|(claim, pod)| pod.duration_since(claim) > MAX_CANDIDATE_PVC_HEAD_START);
-    let is_unsuitable = claim.home == VolumeReachability::Gone
-        || outdated_volumes::is_unbound_with_old_storage_class(desired, observed, claim)
-        || spread::is_volume_rejected(cluster, ordinal);
-    // The operator never deletes a PVC that it keeps.
-    let is_kept = claim.kept == Some(DroppedMemberDataRetention::Claim);
-    !claim.terminating && (is_kept || !is_used && !is_unsuitable)
 }
 
 pub(super) fn has_candidate_run(
@@ -275,7 +233,9 @@ pub(super) fn add_candidate_once_placed(
         return PlannerRuleOutcome::Act(Action::AddLearner { ordinal });
     }
     let member = cluster.desired.identity.member_name(ordinal);
-    PlannerRuleOutcome::Wait(if cluster.recorded_unscheduled_ordinal() == Some(ordinal) {
+    let has_no_room = cluster.recorded_unscheduled_ordinal() == Some(ordinal)
+        || why_new_member_has_no_room(cluster, ordinal, now).is_some();
+    PlannerRuleOutcome::Wait(if has_no_room {
         wait_for_room(cluster, target, ordinal)
     } else if !is_blank && !has_voter_just_started(cluster, now) {
         Waiting::Leftovers { member, what: if pod.is_some() { "pod" } else { "volume" } }
@@ -283,10 +243,12 @@ pub(super) fn add_candidate_once_placed(
         let (member, why) = (cluster.member_name(id), cluster.why_member_is_unhealthy(id));
         Waiting::VoterUnhealthy { member, why }
     } else {
-        Waiting::CandidatePending {
-            member,
-            trouble: pod.filter(|_| is_blank).and_then(|_| cluster.pod_problem(ordinal)),
-        }
+        let trouble = pod.filter(|_| is_blank).and_then(|_| cluster.pod_problem(ordinal));
+        let created = pod.and_then(|it| it.created).or(claim.and_then(|it| it.created));
+        let is_brief = has_voter_just_started(cluster, now)
+            || observed.stateful_set_replicas() <= ordinal
+            || is_within(created, SCHEDULING_TIMEOUT, now);
+        Waiting::CandidatePending { member, trouble, is_brief }
     })
 }
 

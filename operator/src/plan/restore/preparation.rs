@@ -17,6 +17,12 @@ use crate::{
 /// How long the pod may be unschedulable before the members stop to make room for it.
 const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
+/// How the agent's standard library reports `EACCES`.
+const FILE_ACCESS_ERROR: &str = "(os error 13)";
+
+const SKIP_ADVICE: &str = "If it fails only because it runs beside the member, append /anyway to the \
+    value of the annotation etcd.etcd.io/restore, and the members stop first";
+
 /// A preparation that the members' stop has to wait for.
 pub(in crate::plan) struct UnfinishedPreparation {
     pub task: Option<Task>,
@@ -30,21 +36,25 @@ pub(in crate::plan) fn unfinished_preparation(
 ) -> Option<UnfinishedPreparation> {
     let (view, state) =
         (observed.restore.as_ref()?, &observed.restore_request.as_ref()?.preparation);
-    // An election is no reason to stop the members.
+    let current = view.pod.as_ref().filter(|it| is_current(it, observed));
+    // A short outage is no reason to stop the members, and stopping them would not make the pod any faster.
     let serves = observed.membership.is_quorum_confirmed() || observed.status.reports_quorum();
-    if !serves || observed.stateful_set_replicas() == 0 || view.source.is_err() {
+    if !serves && current.is_none() || observed.stateful_set_replicas() == 0 || view.source.is_err()
+    {
         return None;
     }
     let name = restore_pod_name(&desired.identity);
     let wait = |task, problem: Option<&str>| {
         let why = match problem.map(trim_full_stop) {
-            Some(problem) => format!("pod {name} cannot write the backup to the volume: {problem}"),
+            Some(problem) => format!(
+                "pod {name} cannot write the backup to the volume: {problem}. {SKIP_ADVICE}"
+            ),
             None => format!("pod {name} must write the backup to the volume first"),
         };
         let waiting = Waiting::RestorePending { why, fault: problem.is_some() };
         Some(UnfinishedPreparation { task, waiting })
     };
-    let Some(pod) = view.pod.as_ref().filter(|it| is_current(it, observed)) else {
+    let Some(pod) = current else {
         let is_saved = state.has_safety_backup || view.first == PreRestoreBackupProgress::Done;
         let is_old_cluster = matches!(observed.membership, Membership::Known { cluster_id, .. }
             if observed.is_recorded_cluster_id(cluster_id));
@@ -63,6 +73,8 @@ pub(in crate::plan) fn unfinished_preparation(
         AgentState::Running { trouble } => {
             wait(None, trouble.as_deref().filter(|_| age >= POD_START_TIMEOUT))
         }
+        // With SELinux, the volume may be labelled for the member's pod alone.
+        AgentState::Failed { message, .. } if message.contains(FILE_ACCESS_ERROR) => None,
         AgentState::Failed { message, finished } => {
             let retry = is_retry_due(observed, *finished, now).then(|| stop(pod));
             wait(retry, Some(split_failure_text_and_restorable_revision(message).0))
@@ -98,15 +110,17 @@ pub(in crate::plan) fn task_to_stop_restore_pod(
     waiting: Option<&Waiting>,
     now: Timestamp,
 ) -> Option<Task> {
-    let is_pending = match waiting {
-        Some(Waiting::Restoring { .. }) => false,
+    let is_useless = |pod: &&AgentPod| match waiting {
+        // At once, because an earlier release would accept a rehearsal's data after a rollback.
+        Some(Waiting::Restoring { .. }) => {
+            observed.stateful_set_replicas() == 0 && observed.must_restore_pod_run_again()
+        }
         // The pod would keep a PVC that rules out the adoption.
         Some(Waiting::EarlierCluster { .. }) => true,
-        _ => observed.restore_request.is_some(),
+        _ => observed.restore_request.is_some() && !is_current(pod, observed),
     };
-    let pod = observed.restore.as_ref().filter(|_| is_pending).and_then(|it| it.pod.as_ref());
-    let pod =
-        observed.leftover_restore_pod.as_ref().or(pod.filter(|it| !is_current(it, observed)))?;
+    let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref()).filter(is_useless);
+    let pod = observed.leftover_restore_pod.as_ref().or(pod)?;
     if is_deletion_overdue(pod.gone_by, now) && !observed.is_pvc_intact(0) {
         let why = "its node is unreachable, and it holds the PVC of a removed member".to_owned();
         return Some(Task::ForceDeletePod { pod: pod.name.clone(), uid: pod.uid.clone(), why });

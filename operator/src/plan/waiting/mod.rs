@@ -52,6 +52,8 @@ pub enum Waiting {
     CandidatePending {
         member: String,
         trouble: Option<String>,
+        /// Whether the wait has only just begun, so that restarts wait for it.
+        is_brief: bool,
     },
     /// A learner cannot be promoted yet, because its pod is still starting or the leader seems unable to reach it.
     LearnerStarting {

@@ -37,7 +37,7 @@ impl fmt::Display for Waiting {
             Self::Recovering { member, trouble } => recovery::recovering(member, trouble),
             Self::DataDiffers { groups, commands } => recovery::data_differs(groups, commands),
             Self::CorruptAlarm => recovery::corrupt_alarm(),
-            Self::CandidatePending { member, trouble } => {
+            Self::CandidatePending { member, trouble, .. } => {
                 members::candidate_pending(member, trouble)
             }
             Self::LearnerStarting { member, trouble } => members::learner_starting(member, trouble),

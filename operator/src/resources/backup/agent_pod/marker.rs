@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-/// What follows the cluster's name, for the store that the restore reads and for the cluster's own store.
+/// The suffixes of the pods' names, for the store that the restore reads and for the cluster's own store.
 pub(crate) const MARKER_POD_SUFFIXES: [&str; 2] = ["-source-marker", "-store-marker"];
 
 /// Returns no pod unless `restore_pod` discards data. `own` is `spec.backup.store`.
@@ -38,7 +38,11 @@ pub(crate) fn marker_pods(
         return Vec::new();
     };
     let (identity, user) = (&desired.identity, &desired.pod_template);
-    let stores = [source].into_iter().chain(own.filter(|it| !it.is_same_location(source)));
+    // The source's credentials may be read-only.
+    let stores = match own {
+        Some(own) if own.is_same_location(source) => vec![own],
+        _ => [source].into_iter().chain(own).collect(),
+    };
     let render = |(store, suffix): (&Store, &str)| {
         let (json, cluster) = (json!(store).to_string(), identity.namespace_name_and_uid());
         let mut arguments = to_strings(["agent", "mark", "--store", &json, "--cluster", &cluster]);
@@ -63,5 +67,5 @@ pub(crate) fn marker_pods(
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
         with_workload_identity(pod, store)
     };
-    stores.zip(MARKER_POD_SUFFIXES).map(render).collect()
+    stores.into_iter().zip(MARKER_POD_SUFFIXES).map(render).collect()
 }

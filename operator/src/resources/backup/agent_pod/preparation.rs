@@ -29,8 +29,14 @@ pub(crate) const REHEARSAL_ANNOTATION: &str = "etcd.etcd.io/rehearsal";
 pub(crate) const PREPARATION_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(2);
 
 /// Hashes all that must stay the same for the prepared data to be usable. `request` is the `restore` annotation.
-pub(crate) fn preparation_fingerprint(desired: &Desired, request: &str, pvc_uid: &str) -> String {
-    let inputs = json!([request, pvc_uid, desired.image, desired.identity.peer_url(0)]);
+pub(crate) fn preparation_fingerprint(
+    desired: &Desired,
+    request: &str,
+    pvc_uid: &str,
+    source: &RestoreSource,
+) -> String {
+    let data = (source.store.url(source.store.prefix()), &source.cluster, &source.backup_uid);
+    let inputs = json!([request, pvc_uid, desired.image, desired.identity.peer_url(0), data]);
     hex::encode(&Sha256::digest(inputs.to_string())[..8])
 }
 
@@ -63,6 +69,8 @@ pub(crate) fn restore_pod_beside_member(
     pod["spec"]["affinity"] =
         json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}});
     pod["spec"]["topologySpreadConstraints"] = Value::Null;
+    // With the members' priority, it would preempt other pods for room that stopping the member frees anyway.
+    pod["spec"]["priorityClassName"] = Value::Null;
     pod
 }
 
