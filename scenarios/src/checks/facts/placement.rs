@@ -1,9 +1,10 @@
 //! The operator's own changes never reduce the number of nodes or zones that the cluster can lose.
 //!
 //! Only converged states are compared, because a spare member has to share a zone. The operator must keep only what the
-//! usable nodes have allowed at all times since. An edit of the scheduling settings starts the comparison anew.
+//! usable nodes have allowed at all times since. An edit of the scheduling settings starts the comparison anew. So
+//! does a pod that had to leave its node and kept its volume, because the volume limits where the scheduler can put it.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 use simulator::kubernetes::object::Meta;
@@ -21,6 +22,11 @@ pub(super) struct PlacementCheck {
     /// How many of each of the [`DOMAINS`] the cluster must be able to lose.
     tolerated: Option<[usize; 2]>,
     converged: Stopwatch,
+    /// The voters, and the nodes of their pods, in the last state that was compared.
+    voters: Option<BTreeSet<u64>>,
+    member_nodes: Vec<String>,
+    /// Whether one of those nodes has been unusable since.
+    has_lost_node: bool,
 }
 
 impl PlacementCheck {
@@ -40,6 +46,7 @@ impl PlacementCheck {
         }
         if let Some(tolerated) = self.tolerated.as_mut().filter(|it| **it != [0, 0]) {
             let room = Room::new(facts.objects);
+            self.has_lost_node |= self.member_nodes.iter().any(|it| room.on_node(it).is_none());
             let mut possible = room.best_tolerance(size);
             // The nodes may allow either goal, but not both. The zone then comes first.
             if tolerated[1].min(possible[1]) > 0 {
@@ -62,7 +69,8 @@ impl PlacementCheck {
             pods.map(|pod| node_of(&pod.node).and_then(|it| it.label(label))).collect::<Vec<_>>()
         });
         let now = places.each_ref().map(|it| count_tolerated_failures(it));
-        let before = self.tolerated.replace(now)?;
+        let is_forced_move = self.record_members(facts);
+        let before = self.tolerated.replace(now).filter(|_| !is_forced_move)?;
         // Nodes without a zone label need not share a zone.
         let is_known = |index: usize| places[index].iter().all(Option::is_some);
         let index = (0..DOMAINS.len()).rfind(|it| is_known(*it) && now[*it] < before[*it])?;
@@ -75,5 +83,12 @@ impl PlacementCheck {
             before[index],
             places.join(", ")
         ))
+    }
+
+    /// Returns whether a member has lost its node since the last call, while the operator has changed no member.
+    fn record_members(&mut self, facts: Facts) -> bool {
+        let voters = std::mem::replace(&mut self.voters, facts.observed.newest_voter_ids());
+        self.member_nodes = facts.observed.pods.iter().map(|it| it.node.clone()).collect();
+        std::mem::take(&mut self.has_lost_node) && voters == self.voters
     }
 }
