@@ -43,6 +43,7 @@ impl Kubelet {
             seed: simulation.seed.derive("etcd"),
             versions: Vec::new(),
             starts: 0,
+            disk_speed: None,
         };
         let runtime = SimRuntime::new(net, simulation.clock, images, Arc::clone(&wake));
         Self { runtime, names, wake, seen: Vec::new() }

@@ -2,12 +2,25 @@
 name: Scenarios
 description: >-
   Runs the scenarios, then saved failures, then fuzzing (`scenarios ci`). Saved failures are read from the workspace's
-  `scenarios/regressions` and from `found` in the output directory, if those exist.
+  `scenarios/regressions` and from `found` in the output directory, if those exist. With `manifest`, runs
+  `scenarios assess` instead, and writes its table to the job summary.
 inputs:
   program:
     description: >-
       Path of the `scenarios` binary. Defaults to `scenarios` on the PATH. If there is none, the action builds it from
       its own checkout and caches it.
+    default: ""
+  manifest:
+    description: Files to assess, one per line. The inputs for scenarios and fuzzing then have no effect.
+    default: ""
+  require:
+    description: With `manifest`, the failures to survive and their limits, such as zone-outage,total-loss:lost=30s.
+    default: ""
+  baseline:
+    description: With `manifest`, an earlier assessment.json. The job fails if a row has got worse.
+    default: ""
+  database-size:
+    description: With `manifest`, the size of the database, such as 2Gi.
     default: ""
   scenarios:
     description: Space-separated scenario names or paths. Defaults to all built-in scenarios.
@@ -62,7 +75,27 @@ runs:
       with:
         path: ${{ steps.program.outputs.path }}
         key: ${{ steps.program.outputs.cache-key }}
+    - id: assess
+      if: inputs.manifest != ''
+      shell: bash
+      env:
+        PROGRAM: ${{ steps.program.outputs.path }}
+        MANIFEST: ${{ inputs.manifest }}
+        REQUIRE: ${{ inputs.require }}
+        BASELINE: ${{ inputs.baseline }}
+        DATABASE_SIZE: ${{ inputs.database-size }}
+        OUT: ${{ inputs.out }}
+      run: |
+        echo "share=assessment" >>"$GITHUB_OUTPUT"
+        exec "$GITHUB_ACTION_PATH/assess"
+    # Otherwise a requirement without a manifest would pass unchecked.
+    - if: inputs.manifest == '' && (inputs.require != '' || inputs.baseline != '' || inputs.database-size != '')
+      shell: bash
+      run: |
+        echo "::error::the inputs require, baseline and database-size need the input manifest"
+        exit 64
     - id: ci
+      if: inputs.manifest == ''
       shell: bash
       env:
         PROGRAM: ${{ steps.program.outputs.path }}
@@ -81,9 +114,9 @@ runs:
         if [ "$SHRINK" = false ]; then options+=(--no-shrink); fi
         exec "$PROGRAM" ci --color always --jobs "$(nproc)" --shard "$SHARD" --for "$FOR" --seed "$SEED" \
           "${options[@]}" -- "${names[@]}"
-    - if: always() && steps.ci.outputs.share != ''
+    - if: always() && (steps.ci.outputs.share != '' || steps.assess.outputs.share != '')
       uses: actions/upload-artifact@v7
       with:
-        name: ${{ inputs.artifact }}-${{ steps.ci.outputs.share }}
+        name: ${{ inputs.artifact }}-${{ steps.ci.outputs.share || steps.assess.outputs.share }}
         path: ${{ inputs.out }}
         overwrite: true

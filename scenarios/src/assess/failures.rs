@@ -5,10 +5,13 @@ use std::{fmt, time::Duration};
 use clap::ValueEnum;
 use serde_json::json;
 
+use super::assumptions::{Assumptions, NODE_REPLACEMENT_DELAY, REACTION_DELAY, SURVIVOR_LAG};
 use crate::{
     inputs::YamlFlowMapping,
     manifest::Manifest,
-    scenario::{Diagnostic, EtcdVersion, Scenario, Span, Traffic, parse},
+    scenario::{
+        Diagnostic, EtcdVersion, Scenario, Span, Traffic, actions::maintenance::UPGRADE_NODE, parse,
+    },
 };
 
 /// How long after a backup the failures that destroy data begin.
@@ -19,14 +22,8 @@ const TRAFFIC: Traffic = Traffic { puts: 4, reads: 1, keys: 4 };
 
 const DEFAULT_ARCHIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The user acts only on advice that has stood for a minute after the fault has ended.
-const RECOVERY_STEP: &str = "step \"recover\"
-    follow urgent advice after 1m
-    expect the cluster recovers within 20m
-    expect the cluster converges within 20m
-    wait 3s
-    finally
-    expect no invariant was violated";
+/// Kubernetes evicts the pods of an unreachable node after about six minutes.
+const POWER_CUT_PERIOD: Duration = Duration::from_secs(7 * 60);
 
 /// A failure that `scenarios assess` runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -34,15 +31,17 @@ const RECOVERY_STEP: &str = "step \"recover\"
 pub enum Failure {
     /// The leader's pod is deleted, and later the leader crashes.
     PodLoss,
-    /// The node with the most members is drained and powered off, as in a node upgrade.
+    /// The node with the most members is drained, and a new machine takes its place, as in a node upgrade.
     NodeDrain,
     /// The node with the most members is off for 7 minutes.
     NodeOutage,
+    /// The node with the most members is lost for good, with its local disks.
+    NodeLoss,
     /// The zone with the most members is off for 7 minutes.
     ZoneOutage,
     /// The leader's volume is erased.
     VolumeLoss,
-    /// The volumes of a majority are erased.
+    /// The volumes of a majority are erased, while the other members lag.
     QuorumLoss,
     /// All pods and member volumes are lost at once. Only the backup store remains.
     TotalLoss,
@@ -64,68 +63,138 @@ impl Failure {
         value.and_then(|it| Some(it.get_help()?.to_string())).unwrap_or_default()
     }
 
-    pub(super) fn destroys_data(self) -> bool {
-        matches!(self, Self::VolumeLoss | Self::QuorumLoss | Self::TotalLoss)
+    /// Returns how long nodes are off, if they return unchanged.
+    pub(super) fn power_cut(self) -> Option<Duration> {
+        matches!(self, Self::NodeOutage | Self::ZoneOutage).then_some(POWER_CUT_PERIOD)
     }
 
-    /// Returns the scenario of this failure. `phase`, from 0 to 1, moves it within the interval of continuous backup.
     pub(crate) fn scenario(
         self,
         manifest: &Manifest,
+        assumptions: &Assumptions,
         seed: u64,
-        phase: f64,
     ) -> Result<Scenario, Vec<Diagnostic>> {
-        let mut start = manifest.creation_scenario(TRAFFIC);
-        (start.unscripted, start.run_as.seed) = (true, Some(seed));
-        start.story = vec![format!("{self}: {}.", self.description())];
-        let preparation = self.preparation(manifest, phase);
+        let start =
+            opening(manifest, assumptions, seed, &format!("{self}: {}.", self.description()));
+        let (fill, backup) = (assumptions.fill_line(), self.backup(manifest, assumptions, seed));
+        let within = assumptions.timeout(20, manifest.cluster.size);
+        // The user acts only once the failure's own lines have run.
         parse(&format!(
-            "{start}{preparation}\nstep \"{self}\"\n{}\n{RECOVERY_STEP}",
-            self.lines(manifest)
+            "{start}{fill}
+            wait 10s
+            {backup}
+            step \"{self}\"
+            {}
+            step \"recover\"
+            follow urgent advice after {}s
+            expect the cluster recovers within {within}
+            expect the cluster converges within {within}
+            wait 3s
+            finally
+            expect no invariant was violated",
+            self.lines(manifest, assumptions, &within),
+            REACTION_DELAY.as_secs(),
         ))
     }
 
-    fn preparation(self, manifest: &Manifest, phase: f64) -> String {
-        let backup = &manifest.input.spec["backup"];
-        if !self.destroys_data() || !has_backups(manifest) {
-            return "wait 10s".to_owned();
+    /// Returns the lines of the backup that stands for the last scheduled one, if the failure may need it.
+    fn backup(self, manifest: &Manifest, assumptions: &Assumptions, seed: u64) -> String {
+        let destroys_data = match self {
+            Self::NodeDrain | Self::NodeLoss => manifest.has_local_volumes(),
+            other => matches!(other, Self::VolumeLoss | Self::QuorumLoss | Self::TotalLoss),
+        };
+        if !destroys_data || !has_backups(manifest) {
+            return String::new();
         }
-        let interval = backup["continuous"].as_object().map_or(Duration::ZERO, |it| {
+        let continuous = manifest.input.spec["backup"]["continuous"].as_object();
+        let interval = continuous.map_or(Duration::ZERO, |it| {
             let interval = it.get("interval").and_then(|it| it.as_str()?.parse::<Span>().ok());
             interval.map_or(DEFAULT_ARCHIVE_INTERVAL, Span::duration)
         });
+        // A run depends only on its seed, and any three successive seeds sample the whole interval.
+        let phase = (seed % 1000 * 382 % 1000) as f64 / 1000.0;
         let age = (BACKUP_AGE.max(interval) + interval.mul_f64(phase)).as_millis();
-        // This backup stands for the last scheduled one.
-        format!("wait 10s\nback up the cluster\nexpect a complete backup within 5m\nwait {age}ms")
+        format!("{}\nwait {age}ms", backup_lines(assumptions))
     }
 
-    fn lines(self, manifest: &Manifest) -> String {
+    fn lines(self, manifest: &Manifest, assumptions: &Assumptions, within: &str) -> String {
         let (size, version) = (manifest.cluster.size, manifest.cluster.version);
-        let lasting =
-            |fault: &str, time: &str| format!("{fault} for {time}\nwait {time}\nheal everything");
+        let lasting = |fault: &str, time: Duration| {
+            format!("{fault} for {0}s\nwait {0}s\nheal everything", time.as_secs())
+        };
+        let minute = Duration::from_secs(60);
         match self {
             Self::PodLoss => format!(
-                "delete the pod of the leader\nwait 10s\nexpect {size} members\nkill the leader\nwait 10s"
+                "delete the pod of the leader\nwait 10s\nexpect {size} members within {within}\n\
+                 kill the leader\nwait 10s"
             ),
-            Self::NodeDrain => {
-                lasting("drain and power off the node of the worst-placed member", "2m")
+            Self::NodeDrain if manifest.input.is_simulated => {
+                format!("{}\nwait 10s", UPGRADE_NODE.syntax)
             }
-            // Kubernetes evicts the pods of an unreachable node after about six minutes.
-            Self::NodeOutage => lasting("power off the node of the worst-placed member", "7m"),
-            Self::ZoneOutage => lasting("power off the zone of the worst-placed member", "7m"),
+            // The harness cannot replace a real machine.
+            Self::NodeDrain => {
+                lasting("drain and power off the node of the worst-placed member", 2 * minute)
+            }
+            Self::NodeOutage => {
+                lasting("power off the node of the worst-placed member", POWER_CUT_PERIOD)
+            }
+            Self::NodeLoss => format!(
+                "replace the node of the worst-placed member after {}s\nwait 10s",
+                NODE_REPLACEMENT_DELAY.as_secs()
+            ),
+            Self::ZoneOutage => {
+                lasting("power off the zone of the worst-placed member", POWER_CUT_PERIOD)
+            }
             Self::VolumeLoss => "wipe the data of the leader\nwait 10s".to_owned(),
-            Self::QuorumLoss => "wipe the data of a majority\nwait 10s".to_owned(),
+            Self::QuorumLoss => {
+                format!("{}wipe the data of a majority\nwait 10s", lag(size, assumptions))
+            }
             Self::TotalLoss => format!(
-                "power off all nodes for 30s\ndelete all PVCs\ndelete the cluster\nwait 1m\n{}",
+                "power off all nodes for 30s\ndelete all PVCs\ndelete the cluster\nwait {}s\n{}",
+                REACTION_DELAY.as_secs(),
                 recreation(manifest)
             ),
-            Self::SlowDisk => lasting("slow down the disk of the leader by 200ms", "1m"),
+            Self::SlowDisk => lasting("slow down the disk of the leader by 200ms", minute),
             Self::Upgrade => {
                 let next = EtcdVersion { patch: version.patch.saturating_add(1), ..version };
-                format!("approve restarts\nupgrade to {next}\nexpect {size} members within 20m")
+                format!(
+                    "approve restarts\nupgrade to {next}\nexpect {size} members within {within}"
+                )
             }
         }
     }
+}
+
+/// Returns the text of a scenario up to the point at which the cluster is healthy.
+pub(super) fn opening(
+    manifest: &Manifest,
+    assumptions: &Assumptions,
+    seed: u64,
+    story: &str,
+) -> String {
+    let mut start = manifest.creation_scenario(TRAFFIC);
+    (start.unscripted, start.run_as.seed, start.story) = (true, Some(seed), vec![story.to_owned()]);
+    assumptions.apply_to_header(&mut start);
+    start.to_string()
+}
+
+pub(super) fn backup_lines(assumptions: &Assumptions) -> String {
+    format!("back up the cluster\nexpect a complete backup within {}", assumptions.timeout(5, 0))
+}
+
+/// Returns the lines that stop a minority. Those members do not answer, so `a majority` then selects the others.
+///
+/// A full disk makes etcd exit, so its clients move at once. After a partition, the client that detects lost writes could
+/// hang for the whole lag, and so lose none.
+fn lag(size: u32, assumptions: &Assumptions) -> String {
+    let members = match (size - 1) / 2 {
+        _ if !assumptions.has_simulated_disks() => return String::new(),
+        0 => return String::new(),
+        1 => "a follower".to_owned(),
+        count => format!("{count} followers"),
+    };
+    let seconds = SURVIVOR_LAG.as_secs();
+    format!("fill the disk of {members} for {}s\nwait {seconds}s\n", seconds + 1)
 }
 
 /// Whether the cluster is backed up without anyone's request.

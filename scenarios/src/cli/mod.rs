@@ -11,7 +11,10 @@ use std::path::PathBuf;
 
 use clap::{Args, ColorChoice, Parser, Subcommand};
 
-pub use crate::{assess::Failure, report::run::WorldKind};
+pub use crate::{
+    assess::{Failure, InvalidRequirement, Requirement},
+    report::run::WorldKind,
+};
 pub use args::{
     adapter::{AdapterCommandArgs, OperatorAdapterOptions, ScoreCardArgs},
     assess::AssessArgs,

@@ -32,6 +32,7 @@ mod member_connections;
 mod members;
 mod neighbours;
 pub(crate) mod next_steps;
+mod node_upgrade;
 pub(crate) mod object_fields;
 pub mod objects;
 mod observe;

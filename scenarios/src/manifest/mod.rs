@@ -3,22 +3,25 @@
 //! Invariants: the header has no endpoint, annotation or Secret value from the input. Whatever it replaces or leaves out is in
 //! the [`Notes`]. A scenario with this header needs no other file.
 //!
-//! Reading order: [`read`], this file, [`spec`], [`unmodelled`], [`objects`], [`nodes`], [`volumes`], and [`fit`], which adapts existing
-//! scenarios.
+//! Reading order: [`read`], this file, [`spec`], [`unmodelled`], [`objects`], [`nodes`], [`volumes`] and [`provisioners`]. For a
+//! running cluster, [`running`] and [`placement`]. [`fit`] adapts existing scenarios.
 
 mod fit;
 mod names;
 mod nodes;
 mod notes;
 mod objects;
+mod placement;
+mod provisioners;
 mod read;
+mod running;
 mod spec;
 #[cfg(test)]
 mod tests;
 mod unmodelled;
 mod volumes;
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use chaos::{
     faults::{Fault, FaultLocation, RUN_OTHER_OPERATOR_VERSION},
@@ -30,6 +33,8 @@ use simulator::kubernetes::{control_plane::VolumeTopology, object::Meta};
 pub(crate) use self::{
     names::is_zone_key,
     notes::{Notes, printable},
+    provisioners::DiskTimings,
+    running::RunningCluster,
     spec::stand_in_bucket,
 };
 use crate::{
@@ -68,10 +73,26 @@ pub(crate) enum ManifestError {
     TooManyObjects(usize),
     #[error("the manifests have no EtcdCluster with `apiVersion: {}`{hint}", spec::API_VERSION)]
     NoCluster { hint: String },
-    #[error("the manifests have several EtcdClusters ({0}). Pass one at a time")]
-    SeveralClusters(String),
+    #[error("the manifests have several EtcdClusters ({names}). {remedy}")]
+    SeveralClusters { names: String, remedy: &'static str },
+    #[error(
+        "the manifests have the EtcdCluster {0} twice, with different specs. Pass one of them, or \
+         `--cluster {0}` to assess the last. To compare two, use `--baseline`"
+    )]
+    RepeatedCluster(String),
+    #[error("the manifests have no EtcdCluster {choice}. Give `--cluster` one of: {names}")]
+    UnknownCluster { choice: String, names: String },
     #[error("EtcdCluster {name} is invalid: {why}")]
     InvalidCluster { name: String, why: String },
+}
+
+/// What a command takes from its input.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Subject<'a> {
+    /// Only the spec, from which each run creates a new cluster.
+    NewCluster,
+    /// Also the state of the cluster, if it runs. `choice` is the `NAME` or `NAMESPACE/NAME` of one among several.
+    GivenCluster { choice: Option<&'a str> },
 }
 
 /// The user's EtcdCluster, with its spec as the operator reads it, and the other objects.
@@ -80,8 +101,9 @@ pub(crate) struct ManifestInput {
     name: String,
     pub(crate) spec: Value,
     pub(crate) objects: Vec<Value>,
+    pub(crate) running: RunningCluster,
     /// Whether Kubernetes is simulated. A real cluster has its own Nodes and StorageClasses, and models everything.
-    is_simulated: bool,
+    pub(crate) is_simulated: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -90,21 +112,45 @@ pub(crate) struct Manifest {
     pub(crate) cluster: Cluster,
     pub(crate) notes: Notes,
     nodes: nodes::Nodes,
+    /// The node on which a member starts, by ordinal.
+    first_nodes: BTreeMap<u32, String>,
     volumes: volumes::Volumes,
     objects: Vec<Value>,
 }
 
 impl Manifest {
     /// Reads `files` as one set of objects. `-` is standard input.
-    pub(crate) fn load(files: &[PathBuf], is_simulated: bool) -> Result<Self, ManifestError> {
-        Self::from_objects(read::read_objects(files)?, is_simulated)
+    pub(crate) fn load(
+        files: &[PathBuf],
+        subject: Subject<'_>,
+        is_simulated: bool,
+    ) -> Result<Self, ManifestError> {
+        Self::from_objects(read::read_objects(files)?, subject, is_simulated)
     }
 
-    fn from_objects(all: Vec<Value>, is_simulated: bool) -> Result<Self, ManifestError> {
+    fn from_objects(
+        all: Vec<Value>,
+        subject: Subject<'_>,
+        is_simulated: bool,
+    ) -> Result<Self, ManifestError> {
         let mut notes = Notes::default();
-        let (cluster, objects) = objects::split_off_cluster(all, &mut notes)?;
-        let spec = spec::validated_spec(&cluster, &mut notes)?;
-        ManifestInput { name: cluster.name().to_owned(), spec, objects, is_simulated }
+        let (cluster, mut objects) = objects::split_off_cluster(all, subject, &mut notes)?;
+        let mut spec = spec::validated_spec(&cluster, &mut notes)?;
+        let mut generated = objects::take_generated(&cluster, &mut objects);
+        let running = match subject {
+            Subject::NewCluster => RunningCluster::ignore(&cluster, &mut notes),
+            Subject::GivenCluster { .. } if !is_simulated => {
+                RunningCluster::read_status(&cluster, &spec, &mut notes)
+            }
+            Subject::GivenCluster { .. } => {
+                running::use_class_of_claims(&cluster, &mut generated, &mut spec, &mut objects);
+                RunningCluster::read(&cluster, &spec, &mut generated, &mut notes)
+            }
+        };
+        for group in objects::group_by_kind(&generated) {
+            notes.add_ignored(format!("{group}, because each run's operator creates its own"));
+        }
+        ManifestInput { name: cluster.name().to_owned(), spec, objects, running, is_simulated }
             .resolve(notes)
     }
 
@@ -120,7 +166,11 @@ impl Manifest {
             run_as: ScenarioOptions::default(),
             cluster: self.cluster.clone(),
             traffic: Some(traffic),
-            surroundings: KubernetesSetup { preparations, ..KubernetesSetup::default() },
+            surroundings: KubernetesSetup {
+                preparations,
+                first_nodes: self.first_nodes.clone(),
+                ..KubernetesSetup::default()
+            },
             unscripted: false,
             invariants: Vec::new(),
             steps: vec![Step { title: "create".to_owned(), instructions }],
@@ -128,13 +178,25 @@ impl Manifest {
         }
     }
 
+    pub(crate) fn disk_timings(&self) -> &DiskTimings {
+        &self.volumes.timings
+    }
+
+    pub(crate) fn has_local_volumes(&self) -> bool {
+        self.volumes.of_members == Some(VolumeTopology::Node)
+    }
+
+    /// Whether the members start where a running cluster has them.
+    pub(crate) fn has_fixed_placement(&self) -> bool {
+        !self.first_nodes.is_empty()
+    }
+
     /// Whether a generator may draw `fault`. It may not if the fault changes the spec, or takes away a node that the
     /// members may need.
     pub(crate) fn allows_fault(&self, fault: &Fault) -> bool {
         let definition = fault.definition();
         let removes_node = definition.place == FaultLocation::Node && definition.destroys_data;
-        let is_replaceable =
-            fault.duration().is_some() && self.volumes.of_members != Some(VolumeTopology::Node);
+        let is_replaceable = fault.duration().is_some() && !self.has_local_volumes();
         (is_replaceable || !removes_node)
             && definition.damage != Some(FaultDamageKind::Schema)
             && *definition != RUN_OTHER_OPERATOR_VERSION
@@ -165,15 +227,19 @@ impl ManifestInput {
         }
         objects.extend(spec::replace_references(&mut spec, &self, &mut notes));
         unmodelled::remove_unmodelled_settings(&mut spec, self.is_simulated, &mut notes);
+        let placement = self.running.placement.as_ref();
         let (volumes, nodes) = if self.is_simulated {
             let volumes = volumes::Volumes::new(&spec, &self.objects, &objects, &mut notes);
-            let nodes = nodes::Nodes::new(&spec, &self.objects, volumes.zones.clone(), &mut notes)?;
+            let (zones, crowd) = (volumes.zones.clone(), placement.map_or(0, |it| it.crowd()));
+            let nodes = nodes::Nodes::new(&spec, &self.objects, zones, crowd, &mut notes)?;
             (volumes, nodes)
         } else {
             notes.add_environment("the Nodes and StorageClasses of the real cluster".to_owned());
             Default::default()
         };
+        let first_nodes = placement.map(|it| it.choose_nodes(&spec, &nodes, &mut notes));
+        let first_nodes = first_nodes.unwrap_or_default();
         let cluster = spec::into_cluster(&self.name, spec)?;
-        Ok(Manifest { input: self, cluster, notes, nodes, volumes, objects })
+        Ok(Manifest { input: self, cluster, notes, nodes, first_nodes, volumes, objects })
     }
 }

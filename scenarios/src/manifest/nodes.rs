@@ -24,14 +24,17 @@ pub(super) struct Nodes {
     pub(super) all: Vec<Value>,
     /// Whether the input has Nodes, or the spec needs certain labels, so that other nodes would not do.
     pub(super) are_required: bool,
+    pub(super) are_given: bool,
 }
 
 impl Nodes {
-    /// `volume_zones` are the zones to which the members' StorageClass is limited.
+    /// `volume_zones` are the zones to which the members' StorageClass is limited. A stand-in zone has nodes for at least
+    /// `crowd` members.
     pub(super) fn new(
         spec: &Value,
         input: &[Value],
         volume_zones: Option<BTreeSet<String>>,
+        crowd: usize,
         notes: &mut Notes,
     ) -> Result<Self, ManifestError> {
         let given = input.iter().filter(|it| it["kind"] == "Node");
@@ -52,16 +55,16 @@ impl Nodes {
         if !given.is_empty() {
             let all: Vec<Value> = given.into_iter().map(|it| given_node(it, spec)).collect();
             notes.add_environment(format!("{}, from the input", describe(&all)));
-            return Ok(Self { all, are_required: true });
+            return Ok(Self { all, are_required: true, are_given: true });
         }
         let mut required = required_labels(spec);
         if let Some(zones) = volume_zones {
             require(&mut required, ZONE_LABEL, zones);
         }
-        let all = stand_in_nodes(spec, &required);
+        let all = stand_in_nodes(spec, &required, crowd);
         notes
             .add_environment(format!("{}, assumed because the input has no Nodes", describe(&all)));
-        Ok(Self { all, are_required: !required.is_empty() })
+        Ok(Self { all, are_required: !required.is_empty(), are_given: false })
     }
 }
 
@@ -139,6 +142,20 @@ fn required_labels(spec: &Value) -> RequiredLabels {
     required
 }
 
+/// Whether `node` has the labels that the spec requires, and no taint whose key the spec does not tolerate.
+pub(super) fn can_host_member(spec: &Value, node: &Value) -> bool {
+    let has_label = |(key, values): (&String, &BTreeSet<String>)| {
+        let label = if key == HOSTNAME_LABEL { Some(node.name()) } else { node.label(key) };
+        label.is_some_and(|it| values.contains(it))
+    };
+    let is_tolerated = |taint: &Value| {
+        let mut keys = spec.items("/podTemplate/tolerations").iter().map(|it| it.text("/key"));
+        taint["effect"] == "PreferNoSchedule" || keys.any(|it| it.is_empty() || taint["key"] == it)
+    };
+    required_labels(spec).iter().all(has_label)
+        && node.items("/spec/taints").iter().all(is_tolerated)
+}
+
 /// Narrows the values of `key` to `values`. If none would be left, no node can fit, and the run shows that.
 fn require(required: &mut RequiredLabels, key: &str, values: BTreeSet<String>) {
     let known = required.entry(key.to_owned()).or_insert_with(|| values.clone());
@@ -148,7 +165,7 @@ fn require(required: &mut RequiredLabels, key: &str, values: BTreeSet<String>) {
 }
 
 /// Returns enough nodes for one more pod than there are members, and at least two in each zone.
-fn stand_in_nodes(spec: &Value, required: &RequiredLabels) -> Vec<Value> {
+fn stand_in_nodes(spec: &Value, required: &RequiredLabels, crowd: usize) -> Vec<Value> {
     let pinned = required.iter().filter(|(key, _)| is_zone_key(key)).map(|(_, zones)| zones);
     let zones: Vec<&str> = match pinned.min_by_key(|zones| zones.len()) {
         Some(zones) => zones.iter().map(String::as_str).collect(),
@@ -156,7 +173,7 @@ fn stand_in_nodes(spec: &Value, required: &RequiredLabels) -> Vec<Value> {
     };
     let pods = spec["size"].as_u64().unwrap_or_default() as usize + 1;
     let may_share_zone = spec["podTemplate"]["affinity"]["podAffinity"].is_object();
-    let per_zone = if may_share_zone { pods } else { pods.div_ceil(zones.len()) }.max(2);
+    let per_zone = if may_share_zone { pods } else { pods.div_ceil(zones.len()) }.max(2).max(crowd);
     let names: Vec<String> = match required.get(HOSTNAME_LABEL) {
         Some(names) => names.iter().filter(|it| is_name(it)).cloned().collect(),
         None => (1..=per_zone * zones.len()).map(|number| format!("node-{number}")).collect(),

@@ -1,14 +1,15 @@
 //! Finds the EtcdCluster among the user's objects, and decides which of the others a run applies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use simulator::kubernetes::object::Meta;
 
 use super::{
-    ManifestError, ManifestInput, Notes,
+    ManifestError, ManifestInput, Notes, Subject,
     names::is_name,
-    notes::list_names,
+    notes::{list_names, printable},
+    running::member_ordinal,
     spec::{API_VERSION, backup_claim_name},
 };
 
@@ -31,39 +32,106 @@ const UNMODELLED_KINDS: [(&str, &str); 5] = [
 
 /// Returns the EtcdCluster, and the objects that are in its namespace or in none.
 pub(super) fn split_off_cluster(
-    mut all: Vec<Value>,
+    all: Vec<Value>,
+    subject: Subject<'_>,
     notes: &mut Notes,
 ) -> Result<(Value, Vec<Value>), ManifestError> {
-    // `kubectl get` also prints what the operator has created, such as the cluster of a restore test.
-    all.retain(|it| {
-        let is_environment = matches!(it.text("/kind"), "Node" | "StorageClass");
-        let is_cluster = it["kind"] == "EtcdCluster";
-        let is_ours = it.label("app.kubernetes.io/managed-by") == Some("etcd-operator");
-        let mut owners = it.items("/metadata/ownerReferences").iter();
-        let is_owned = owners.any(|owner| owner["apiVersion"] == API_VERSION);
-        is_environment || !is_owned && (is_cluster || !is_ours)
-    });
-    // As with `kubectl apply`, a later object replaces an earlier one.
-    let key = |it: &Value| [it.text("/kind"), it.namespace(), it.name()].map(str::to_owned);
-    let all: BTreeMap<_, Value> = all.into_iter().map(|it| (key(&it), it)).collect();
-    let is_cluster = |it: &Value| it["kind"] == "EtcdCluster" && it["apiVersion"] == API_VERSION;
-    let (mut clusters, others): (Vec<Value>, Vec<Value>) = all.into_values().partition(is_cluster);
-    if clusters.len() > 1 {
-        let name = |it: &Value| format!("{}/{}", it.namespace(), it.name());
-        let names: Vec<String> = clusters.iter().map(name).collect();
-        let names = list_names(names.iter().map(|it| it.trim_start_matches('/')));
-        return Err(ManifestError::SeveralClusters(names));
-    }
-    let cluster =
-        clusters.pop().ok_or_else(|| ManifestError::NoCluster { hint: describe_found(&others) })?;
-    let is_beside = |it: &Value| {
-        [it.namespace(), cluster.namespace()].contains(&"") || it.namespace() == cluster.namespace()
+    // The cluster of a restore test has an owner.
+    let is_cluster = |it: &Value| {
+        it["kind"] == "EtcdCluster" && it["apiVersion"] == API_VERSION && !is_owned_by_operator(it)
     };
+    let (clusters, others): (Vec<Value>, Vec<Value>) = all.into_iter().partition(is_cluster);
+    if clusters.is_empty() {
+        return Err(ManifestError::NoCluster { hint: describe_found(&others) });
+    }
+    let cluster = choose_cluster(clusters, subject, notes)?;
+    let is_beside = |it: &Value| may_share_namespace(it, &cluster);
     let (beside, elsewhere): (Vec<Value>, Vec<Value>) = others.into_iter().partition(is_beside);
     for group in group_by_kind(&elsewhere) {
         notes.add_ignored(format!("{group}, in another namespace"));
     }
-    Ok((cluster, beside))
+    // As with `kubectl apply`, a later object replaces an earlier one.
+    let (mut last, mut replaced) = (BTreeMap::new(), Vec::new());
+    for object in beside {
+        let key = [object.text("/kind"), object.namespace(), object.name()].map(str::to_owned);
+        let earlier = last.remove(&key).filter(|it| *it != object);
+        replaced.extend(earlier);
+        last.insert(key, object);
+    }
+    for group in group_by_kind(&replaced) {
+        notes.add_ignored(format!("{group}, replaced by a later object of the same name"));
+    }
+    Ok((cluster, last.into_values().collect()))
+}
+
+fn may_share_namespace(one: &Value, other: &Value) -> bool {
+    [one.namespace(), other.namespace()].contains(&"") || one.namespace() == other.namespace()
+}
+
+fn is_owned_by_operator(object: &Value) -> bool {
+    object.items("/metadata/ownerReferences").iter().any(|it| it["apiVersion"] == API_VERSION)
+}
+
+fn qualified_name(object: &Value) -> String {
+    format!("{}/{}", object.namespace(), object.name()).trim_start_matches('/').to_owned()
+}
+
+fn list_clusters(clusters: &[Value]) -> String {
+    let names: BTreeSet<String> = clusters.iter().map(qualified_name).collect();
+    list_names(names.iter().map(String::as_str))
+}
+
+fn choose_cluster(
+    clusters: Vec<Value>,
+    subject: Subject<'_>,
+    notes: &mut Notes,
+) -> Result<Value, ManifestError> {
+    let (choice, remedy) = match subject {
+        Subject::NewCluster => (None, "Pass one at a time"),
+        Subject::GivenCluster { choice } => (
+            choice.map(str::trim),
+            "Choose one with `--cluster NAME` or `--cluster NAMESPACE/NAME`",
+        ),
+    };
+    let is_chosen =
+        |it: &Value| choice.is_none_or(|name| name == it.name() || name == qualified_name(it));
+    let (chosen, others): (Vec<Value>, Vec<Value>) = clusters.into_iter().partition(is_chosen);
+    let Some(mut last) = chosen.last().cloned() else {
+        let choice = printable(choice.unwrap_or_default());
+        return Err(ManifestError::UnknownCluster { choice, names: list_clusters(&others) });
+    };
+    let dumped = chosen.iter().rfind(|it| !it.namespace().is_empty()).unwrap_or(&last).clone();
+    if chosen.iter().any(|it| it.name() != last.name() || !may_share_namespace(it, &dumped)) {
+        return Err(ManifestError::SeveralClusters { names: list_clusters(&chosen), remedy });
+    }
+    if chosen.iter().any(|it| it["spec"] != last["spec"]) {
+        let name = printable(last.name());
+        if matches!(subject, Subject::GivenCluster { choice: None }) {
+            return Err(ManifestError::RepeatedCluster(name));
+        }
+        notes.add_ignored(format!("the earlier spec of EtcdCluster {name}"));
+    }
+    if !others.is_empty() {
+        notes.add_ignored(format!("EtcdCluster {}, not chosen", list_clusters(&others)));
+    }
+    // As with `kubectl apply`, a manifest leaves the namespace and the status of a dump as they are.
+    if !dumped.namespace().is_empty() && !last.name().is_empty() {
+        last["metadata"]["namespace"] = dumped.namespace().into();
+    }
+    if let Some(running) = chosen.iter().rfind(|it| it["status"].is_object()) {
+        last["status"] = running["status"].clone();
+    }
+    Ok(last)
+}
+
+/// Removes what the operator has created from `objects`, and returns it. `kubectl get` prints those objects too.
+pub(super) fn take_generated(cluster: &Value, objects: &mut Vec<Value>) -> Vec<Value> {
+    let is_generated = |it: &mut Value| {
+        let is_ours = it.label("app.kubernetes.io/managed-by") == Some("etcd-operator");
+        !matches!(it.text("/kind"), "Node" | "StorageClass")
+            && (is_ours || is_owned_by_operator(it) || member_ordinal(cluster, it).is_some())
+    };
+    objects.extract_if(.., is_generated).collect()
 }
 
 fn describe_found(objects: &[Value]) -> String {
@@ -84,7 +152,7 @@ fn describe_found(objects: &[Value]) -> String {
 }
 
 /// Returns a text such as `Service a, b` for each kind.
-fn group_by_kind<'a>(objects: impl IntoIterator<Item = &'a Value>) -> Vec<String> {
+pub(super) fn group_by_kind<'a>(objects: impl IntoIterator<Item = &'a Value>) -> Vec<String> {
     let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for object in objects {
         names.entry(object.text("/kind")).or_default().push(object.name());

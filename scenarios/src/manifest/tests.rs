@@ -9,7 +9,11 @@ const CLUSTER: &str =
     "apiVersion: etcd.etcd.io/v1alpha1\nkind: EtcdCluster\nmetadata: {name: demo}\n";
 
 fn load(text: &str) -> Result<Manifest, String> {
-    Manifest::from_objects(read::parse_objects(text)?, true).map_err(|it| it.to_string())
+    load_as(Subject::NewCluster, text)
+}
+
+fn load_as(subject: Subject<'_>, text: &str) -> Result<Manifest, String> {
+    Manifest::from_objects(read::parse_objects(text)?, subject, true).map_err(|it| it.to_string())
 }
 
 fn with_spec(spec: &str) -> Manifest {
@@ -157,4 +161,84 @@ allowedTopologies: [{matchLabelExpressions: [{key: a/location, values: [x]}]}]
     }
     let header = header(&manifest);
     assert!(header.contains("ResourceQuota") && !header.contains("namespaces"), "{header}");
+}
+
+const GIVEN: Subject<'_> = Subject::GivenCluster { choice: None };
+
+#[test]
+fn a_dump_without_pods_or_nodes_is_as_crowded_as_its_status_says() {
+    let pods = |nodes: [&str; 3]| {
+        let pod = |(ordinal, node)| {
+            format!(
+                "---\n{{apiVersion: v1, kind: Pod, metadata: {{name: demo-{ordinal}}}, spec: {{nodeName: {node}}}}}\n"
+            )
+        };
+        nodes.into_iter().enumerate().map(pod).collect::<String>()
+    };
+    let spread = "conditions: [{type: MembersSpread, status: 'False', reason: MajorityInOneZone}]";
+    // The stand-in nodes are in the zones a, b, c, a, b, c.
+    for (status, pods, expected) in [
+        ("failureTolerance: {nodes: 1, zones: 1}", String::new(), &[][..]),
+        ("failureTolerance: {nodes: 1, zones: 0}", String::new(), &[1, 4, 2]),
+        ("failureTolerance: {nodes: 0, zones: 0}", String::new(), &[1, 1, 2]),
+        ("failureTolerance: {nodes: 1}", String::new(), &[1, 4, 2]),
+        (spread, String::new(), &[1, 4, 2]),
+        ("", pods(["one", "two", "two"]), &[2, 1, 1]),
+        ("", pods(["node-1", "node-2", "node-3"]), &[1, 4, 2]),
+    ] {
+        let text = format!("{CLUSTER}spec: {{size: 3}}\nstatus: {{{status}}}\n{pods}");
+        let manifest = load_as(GIVEN, &text).unwrap();
+        let expected = expected.iter().map(|it| format!("node-{it}"));
+        assert!(manifest.first_nodes.values().cloned().eq(expected), "{text}{}", header(&manifest));
+        assert_eq!(
+            parse(&header(&manifest)).unwrap().surroundings.first_nodes,
+            manifest.first_nodes
+        );
+        assert!(!load(&text).unwrap().has_fixed_placement());
+    }
+}
+
+#[test]
+fn a_dump_gives_the_database_size_and_the_volumes_and_names_what_is_unused() {
+    let text = format!(
+        "{CLUSTER}status: {{members: [{{dbSize: 7}}, {{dbSize: 9}}]}}
+---
+{{apiVersion: v1, kind: Service, metadata: {{name: demo, labels: {{app.kubernetes.io/managed-by: etcd-operator}}}}}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {{name: data-1f-demo-0, annotations: {{volume.kubernetes.io/storage-provisioner: csi.example.com}}}}
+spec: {{storageClassName: old}}
+"
+    );
+    let manifest = load_as(GIVEN, &text).unwrap();
+    assert_eq!(manifest.input.running.database_bytes, Some(9));
+    assert!(manifest.has_local_volumes());
+    let notes = manifest.notes.lines().join("\n");
+    for part in ["ignored: Service demo", "csi.example.com of StorageClass old is unknown"] {
+        assert!(notes.contains(part), "{part}: {notes}");
+    }
+    assert!(load(&text).unwrap().notes.lines().join("\n").contains("ignored: the status"));
+}
+
+#[test]
+fn one_of_several_clusters_must_be_chosen() {
+    let cluster = |namespace: &str, size: u32| {
+        let metadata = format!("demo, namespace: '{namespace}'");
+        format!("---\n{}spec: {{size: {size}}}\n", CLUSTER.replace("demo", &metadata))
+    };
+    let size = |text: &str, choice| {
+        load_as(Subject::GivenCluster { choice }, text).map(|it| it.cluster.size)
+    };
+    let (apart, edited) = (cluster("a", 1) + &cluster("b", 5), cluster("a", 1) + &cluster("", 5));
+    assert_eq!([size(&apart, Some("a/demo")), size(&edited, Some("demo"))], [Ok(1), Ok(5)]);
+    for (text, choice, expected) in [
+        (&apart, None, "(a/demo, b/demo). Choose one"),
+        (&apart, Some("demo"), "NAMESPACE/NAME"),
+        (&apart, Some("dmeo"), "no EtcdCluster dmeo"),
+        (&edited, None, "twice, with different specs"),
+    ] {
+        let message = size(text, choice).unwrap_err();
+        assert!(message.contains(expected), "{message}");
+    }
 }

@@ -8,40 +8,12 @@ use simulator::kubernetes::{control_plane::VolumeTopology, object::Meta};
 use super::{
     Notes,
     names::{is_name, is_zone_key},
+    provisioners::{DiskTimings, known_topology, timings_of, topology_of},
 };
 use crate::scenario::kubernetes_setup::{DEFAULT_CLASS_ANNOTATION, ZONE_LABEL};
 
 /// The stand-in class of a volume that every node can mount.
 pub(super) const SHARED_CLASS: &str = "stand-in-shared";
-
-/// Parts of the names of provisioners whose volumes stay on one node.
-const LOCAL_PROVISIONERS: [&str; 9] = [
-    "local",
-    "no-provisioner",
-    "hostpath",
-    "host-path",
-    "lvm",
-    "zfs",
-    "directpv",
-    "rawfile",
-    "/disks",
-];
-
-/// Parts of the names of provisioners whose volumes every node can mount.
-const NETWORK_PROVISIONERS: [&str; 12] = [
-    "nfs",
-    "efs.",
-    "filestore",
-    "file.csi.azure",
-    "azure-file",
-    "ceph",
-    "rbd",
-    "longhorn",
-    "portworx",
-    "pxd.",
-    "gluster",
-    "simulated.kubernetes.io/volumes",
-];
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Volumes {
@@ -52,6 +24,7 @@ pub(super) struct Volumes {
     pub(super) of_members: Option<VolumeTopology>,
     /// The zones to which the members' class limits their volumes.
     pub(super) zones: Option<BTreeSet<String>>,
+    pub(super) timings: DiskTimings,
 }
 
 impl Volumes {
@@ -79,6 +52,7 @@ impl Volumes {
         match given.iter().find(|it| it.name() == of_members) {
             Some(class) => {
                 add_notes_on_class(class, notes);
+                volumes.timings = timings_of(class);
                 (volumes.of_members, volumes.zones) =
                     (Some(topology_of(class)), allowed_zones(class));
             }
@@ -103,22 +77,6 @@ impl Volumes {
     }
 }
 
-fn topology_of(class: &Value) -> VolumeTopology {
-    let provisioner = class.text("/provisioner").to_lowercase();
-    let is_one_of = |parts: &[&str]| parts.iter().any(|it| provisioner.contains(it));
-    let mut parameters = class["parameters"].as_object().into_iter().flat_map(|it| it.values());
-    let is_zone_redundant = parameters.any(|it| it.as_str().is_some_and(|it| it.ends_with("_ZRS")));
-    if class["parameters"]["dataLocality"] == "strict-local" {
-        VolumeTopology::Node
-    } else if is_one_of(&NETWORK_PROVISIONERS) || is_zone_redundant {
-        VolumeTopology::Everywhere
-    } else if is_one_of(&LOCAL_PROVISIONERS) {
-        VolumeTopology::Node
-    } else {
-        VolumeTopology::Zone
-    }
-}
-
 fn add_notes_on_class(class: &Value, notes: &mut Notes) {
     let (name, provisioner, topology) =
         (class.name(), class.text("/provisioner"), topology_of(class));
@@ -127,9 +85,16 @@ fn add_notes_on_class(class: &Value, notes: &mut Notes) {
         VolumeTopology::Node => "node-local volumes",
         VolumeTopology::Zone => "zonal volumes",
     };
-    notes.add_environment(format!(
-        "{volumes}, judging by the provisioner {provisioner} of StorageClass {name}"
-    ));
+    notes.add_environment(match known_topology(class) {
+        Some(_) => {
+            format!("{volumes}, judging by the provisioner {provisioner} of StorageClass {name}")
+        }
+        None => format!(
+            "{volumes}, assumed as the worst case, because the provisioner {provisioner} of \
+             StorageClass {name} is unknown. If they can move within a zone, replace it with {}",
+            VolumeTopology::Zone.provisioner()
+        ),
+    });
     if topology != VolumeTopology::Everywhere
         && class["volumeBindingMode"] != "WaitForFirstConsumer"
     {
@@ -147,7 +112,9 @@ fn add_notes_on_class(class: &Value, notes: &mut Notes) {
         ));
     }
     if class["parameters"].as_object().is_some_and(|it| !it.is_empty()) {
-        notes.add_not_modelled(format!("the parameters of StorageClass {name}, such as its speed"));
+        notes.add_not_modelled(format!(
+            "the parameters of StorageClass {name}, such as its IOPS or a second zone"
+        ));
     }
 }
 

@@ -1,6 +1,6 @@
 //! What the faults of an unscripted run cost the clients and the user.
 
-use std::{fmt, time::Duration};
+use std::{fmt, ops::Range, time::Duration};
 
 use serde::Serialize;
 
@@ -12,6 +12,14 @@ pub struct ClientImpact {
     /// The longest time between two acknowledged writes, or after the last one.
     #[serde(rename = "longest_write_outage_ms", serialize_with = "serialize_millis")]
     pub longest_write_outage: Duration,
+    #[serde(skip)]
+    pub(crate) outage_began: Duration,
+    /// The part of that outage in which the cluster waited for the user.
+    #[serde(rename = "reaction_time_ms", serialize_with = "serialize_millis")]
+    pub reaction_time: Duration,
+    /// The longest period with fewer healthy voters than the spec asks for.
+    #[serde(skip)]
+    pub(crate) without_redundancy: Range<Duration>,
     /// Whether fewer than a majority of the voters responded at some time after the cluster had started.
     pub has_lost_quorum: bool,
     /// The period in which the lost writes were acknowledged, accurate to one second.

@@ -5,6 +5,7 @@
 mod adapter_notes;
 pub mod card;
 mod category;
+mod client_seconds;
 mod comparison;
 pub(crate) mod files;
 mod impact;
@@ -23,6 +24,8 @@ use chaos::{
     history::{HistorySummary, latency::ClientLatencies},
     world::ApiAndEtcdCallCounts,
 };
+pub use client_seconds::ClientSeconds;
+pub(crate) use client_seconds::RequestsInSecond;
 pub(crate) use comparison::WorldComparison;
 pub use impact::ClientImpact;
 use serde::{Deserialize, Serialize};
@@ -136,6 +139,8 @@ pub(crate) struct Report {
     /// Client traffic statistics, or `None` if the scenario has no traffic.
     pub traffic: Option<HistorySummary>,
     pub latency: Option<ClientLatencies>,
+    #[serde(skip)]
+    pub client_seconds: ClientSeconds,
     /// Set only for unscripted scenarios.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impact: Option<ClientImpact>,
@@ -336,6 +341,7 @@ impl Report {
             steps: Vec::new(),
             traffic: None,
             latency: None,
+            client_seconds: ClientSeconds::default(),
             impact: None,
             violations: Vec::new(),
             remarks: None,

@@ -8,6 +8,7 @@ use chaos::history::{
 };
 
 use super::impact::OutageMeter;
+use crate::report::ClientSeconds;
 
 #[derive(Default)]
 pub(super) struct ClientStatistics {
@@ -19,11 +20,17 @@ pub(super) struct ClientStatistics {
     peak_write_rate: Option<u64>,
     peak_read_rate: Option<u64>,
     pub(super) outages: OutageMeter,
+    /// `None` in a soak run, whose memory must not grow.
+    pub(super) seconds: Option<ClientSeconds>,
     /// Longest gap between acknowledged writes since the last soak report.
     pub(super) longest_stall_ms: u64,
 }
 
 impl ClientStatistics {
+    pub(super) fn new(is_soak: bool) -> Self {
+        Self { seconds: (!is_soak).then(ClientSeconds::default), ..Self::default() }
+    }
+
     pub(super) fn begin_step(&mut self, now: Duration) {
         (self.step_began, self.step_latencies) = (now, Some(ClientLatencies::default()));
     }
@@ -36,6 +43,7 @@ impl ClientStatistics {
         self.latencies.add_requests(history, Duration::ZERO);
         self.step_latencies.iter_mut().for_each(|it| it.add_requests(history, self.step_began));
         self.outages.add_history(history);
+        self.seconds.iter_mut().for_each(|it| it.add_history(history));
         self.peak_write_rate = self.peak_rate_with(history, RequestKind::Write);
         self.peak_read_rate = self.peak_rate_with(history, RequestKind::Read);
         let summary = history.summary(now);

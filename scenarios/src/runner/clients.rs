@@ -68,7 +68,7 @@ impl<'a> TestClients<'a> {
             bootstraps_from_backup: false,
             kept: request.keep_histories.then(Vec::new),
             checks: ClientHistoryChecks::new(request.check_budget),
-            stats: ClientStatistics::default(),
+            stats: ClientStatistics::new(request.soak.is_some()),
         }
     }
 

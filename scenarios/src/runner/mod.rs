@@ -51,6 +51,7 @@ use crate::{
         actions::{
             EffectOnClusterData::{Deleted, MembersChange, RestoredInPlace},
             external::CREATE_UNMANAGED_OBJECT,
+            maintenance::UPGRADE_NODE,
             manual_changes::{DELETE_PVCS, RESTORE_NAMESPACE},
         },
         slot::SlotValue,
@@ -258,7 +259,8 @@ impl<'a> ScenarioRun<'a> {
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
         self.events.add(TimelineEntrySource::User, format!("user: {action}"));
         self.events.mark(DiagramMarkerKind::User, action.to_string(), None);
-        if [&DELETE_PVCS, &RESTORE_NAMESPACE].iter().any(|it| action.matches_definition(it)) {
+        let risks_volumes = [&DELETE_PVCS, &RESTORE_NAMESPACE, &UPGRADE_NODE];
+        if risks_volumes.iter().any(|it| action.matches_definition(it)) {
             self.checks.retained_volumes.record_risk_caused_by_user();
         }
         if self.is_unscripted {
@@ -350,6 +352,7 @@ impl<'a> ScenarioRun<'a> {
             inactive_checks: self.clients.inactive_client_checks(),
             impact: self.client_impact(end),
             latency: self.scenario.traffic.map(|_| self.clients.stats.latencies),
+            client_seconds: self.clients.stats.seconds.unwrap_or_default(),
             histories: self.clients.kept.unwrap_or_default(),
             violations,
             said,

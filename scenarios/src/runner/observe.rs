@@ -121,6 +121,7 @@ impl ScenarioRun<'_> {
     fn emit_snapshot(&mut self, mut snapshot: ClusterSnapshot) {
         self.clients.stats.outages.has_lost_quorum |=
             self.has_converged && snapshot.margin < Some(0);
+        self.clients.stats.outages.add_snapshot(&snapshot);
         snapshot.write_order = self.user.world.take_operator_write_order();
         self.events.emit(RunEvent::Looked(Box::new(snapshot)));
     }

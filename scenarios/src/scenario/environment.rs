@@ -34,6 +34,8 @@ pub struct ScenarioInfrastructure {
     pub late_node: Option<Span>,
     /// How long a volume takes to attach to a node, or to detach from it.
     pub volume_attachment: Option<Span>,
+    /// The MiB per second at which a database is copied to a member, or restored.
+    pub disk_speed: Option<u32>,
     pub requires_probes: bool,
     pub requires_unique_selectors: bool,
     /// Whether a service mesh answers the operator's requests for the members' metrics with 403.
@@ -53,6 +55,7 @@ impl Default for ScenarioInfrastructure {
             two_operators: false,
             late_node: None,
             volume_attachment: None,
+            disk_speed: None,
             requires_probes: false,
             requires_unique_selectors: false,
             denies_metrics: false,
@@ -73,6 +76,7 @@ pub enum EnvironmentSetting {
     TwoOperators,
     LateNode(Span),
     VolumeAttachment(Span),
+    DiskSpeed(u32),
     RequiredProbes,
     UniqueServiceSelectors,
     MetricsDenied,
@@ -93,6 +97,7 @@ impl ScenarioInfrastructure {
             self.two_operators.then_some(EnvironmentSetting::TwoOperators),
             self.late_node.map(EnvironmentSetting::LateNode),
             self.volume_attachment.map(EnvironmentSetting::VolumeAttachment),
+            self.disk_speed.map(EnvironmentSetting::DiskSpeed),
             self.requires_probes.then_some(EnvironmentSetting::RequiredProbes),
             self.requires_unique_selectors.then_some(EnvironmentSetting::UniqueServiceSelectors),
             self.denies_metrics.then_some(EnvironmentSetting::MetricsDenied),
@@ -118,6 +123,7 @@ impl ScenarioInfrastructure {
             EnvironmentSetting::TwoOperators => self.two_operators = true,
             EnvironmentSetting::LateNode(span) => self.late_node = Some(span),
             EnvironmentSetting::VolumeAttachment(span) => self.volume_attachment = Some(span),
+            EnvironmentSetting::DiskSpeed(speed) => self.disk_speed = Some(speed),
             EnvironmentSetting::RequiredProbes => self.requires_probes = true,
             EnvironmentSetting::UniqueServiceSelectors => self.requires_unique_selectors = true,
             EnvironmentSetting::MetricsDenied => self.denies_metrics = true,
@@ -141,6 +147,7 @@ impl fmt::Display for EnvironmentSetting {
             Self::TwoOperators => f.write_str("two operators share a Lease"),
             Self::LateNode(span) => write!(f, "one worker node joins {span} late"),
             Self::VolumeAttachment(span) => write!(f, "volumes take {span} to attach or detach"),
+            Self::DiskSpeed(speed) => write!(f, "disks write {speed} MiB per second"),
             Self::RequiredProbes => f.write_str(REQUIRED_PROBES_SENTENCE),
             Self::UniqueServiceSelectors => f.write_str(UNIQUE_SELECTORS_SENTENCE),
             Self::MetricsDenied => f.write_str(METRICS_DENIED_SENTENCE),

@@ -1,6 +1,6 @@
 //! The Kubernetes setup that a scenario declares: volume topology, extra nodes, add-ons and existing objects.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use serde_json::{Value, json};
 use simulator::kubernetes::{
@@ -21,6 +21,8 @@ pub struct KubernetesSetup {
     pub environment: ScenarioInfrastructure,
     /// The header's other actions, such as `apply`. They run before the first step.
     pub preparations: Vec<UserAction>,
+    /// The node on which a member starts, by ordinal. The scheduler places the other members.
+    pub first_nodes: BTreeMap<u32, String>,
 }
 
 impl KubernetesSetup {
@@ -28,6 +30,22 @@ impl KubernetesSetup {
     pub(crate) fn applied(&self, kind: &str) -> impl Iterator<Item = &Value> {
         let objects = self.preparations.iter().map(|it| it.yaml_argument().value());
         objects.filter(move |it| it["kind"] == kind)
+    }
+
+    pub(crate) fn first_node_lines(&self) -> impl Iterator<Item = String> {
+        let places = self.first_nodes.iter();
+        places.map(|(ordinal, node)| format!("member {ordinal} starts on node \"{node}\""))
+    }
+
+    /// Returns the names of the worker nodes.
+    pub(super) fn node_names(&self) -> Vec<String> {
+        let applied = self.applied("Node").filter_map(|it| it["metadata"]["name"].as_str());
+        match applied.map(str::to_owned).collect::<Vec<_>>() {
+            names if names.is_empty() => {
+                (1..=self.environment.nodes).map(|number| format!("node-{number}")).collect()
+            }
+            names => names,
+        }
     }
 
     pub(crate) fn has_zones(&self) -> bool {
@@ -80,6 +98,7 @@ impl fmt::Display for KubernetesSetup {
             writeln!(f, "{setting}")?;
         }
         self.preparations.iter().try_for_each(|action| writeln!(f, "{action}"))?;
+        self.first_node_lines().try_for_each(|line| writeln!(f, "{line}"))?;
         self.own.iter().try_for_each(|own| writeln!(f, "a {own} exists"))
     }
 }

@@ -143,7 +143,8 @@ impl Scenario {
             .chain(spec)
             .flat_map(|(needs, line)| needs.into_iter().map(move |need| (need, line.clone())));
         let lines = lines.into_iter().map(|(it, line)| (it, line.to_owned()));
-        lines.chain(settings).chain(of_yaml).collect()
+        let places = setup.first_node_lines().map(|line| (Ability::ControlKubernetes, line));
+        lines.chain(settings).chain(places).chain(of_yaml).collect()
     }
 }
 
@@ -160,7 +161,7 @@ impl EnvironmentSetting {
             | Self::RequiredProbes
             | Self::UniqueServiceSelectors => &[Ability::ControlKubernetes],
             Self::MetricsDenied => &[Ability::DenyRequestsInMesh, Ability::OwnOperator],
-            Self::Latency(_) => &[Ability::SetLatency],
+            Self::Latency(_) | Self::DiskSpeed(_) => &[Ability::SetLatency],
             Self::SnapshotTransfer(_) => &[Ability::ImpairBackupStore],
             Self::TwoOperators => &[Ability::ControlKubernetes, Ability::OwnOperator],
         }
@@ -176,6 +177,7 @@ impl EnvironmentSetting {
                 | Self::ClockSkew(_)
                 | Self::SnapshotTransfer(_)
                 | Self::VolumeAttachment(_)
+                | Self::DiskSpeed(_)
         )
     }
 }

@@ -98,6 +98,8 @@ struct ScenarioParser<'a> {
     /// Every instruction parsed so far, with its source line. Used at the end to check that their order is valid.
     instructions: Vec<(Instruction, SourceLine<'a>)>,
     step_lines: Vec<SourceLine<'a>>,
+    /// The `starts on node` lines. They are checked at the end, when the nodes are known.
+    first_nodes: Vec<(u32, String, SourceLine<'a>)>,
     diagnostics: Vec<Diagnostic>,
 }
 
@@ -195,6 +197,7 @@ impl<'a> ScenarioParser<'a> {
                     self.add_line_error(line, why);
                 }
             }
+            Statement::FirstNode(ordinal, node) => self.first_nodes.push((ordinal, node, *line)),
             Statement::Do(Action::User(action)) if self.place == ScenarioFileSection::Heading => {
                 self.add_preparation(action, line);
             }
@@ -254,6 +257,7 @@ impl<'a> ScenarioParser<'a> {
 
     fn finish(mut self, text: &str) -> Result<Scenario, Vec<Diagnostic>> {
         self.check_required_sections(text);
+        self.add_first_nodes();
         if let Some(cluster) = &mut self.cluster {
             cluster.tls = self.tls;
             cluster.quota_follows = self.quota_follows;
@@ -286,6 +290,19 @@ impl<'a> ScenarioParser<'a> {
             _ => {
                 self.diagnostics.sort_by_key(|diagnostic| (diagnostic.line, diagnostic.column));
                 Err(self.diagnostics)
+            }
+        }
+    }
+
+    fn add_first_nodes(&mut self) {
+        let nodes = self.surroundings.node_names();
+        for (ordinal, node, line) in std::mem::take(&mut self.first_nodes) {
+            if !nodes.contains(&node) {
+                let why = format!("there is no node {node}: the nodes are {}", nodes.join(", "));
+                self.add_line_error(&line, why);
+            } else if self.surroundings.first_nodes.insert(ordinal, node).is_some() {
+                let why = format!("an earlier line already names the node of member {ordinal}");
+                self.add_line_error(&line, why);
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Converts a scenario's Kubernetes setup to simulator options.
 
+use std::num::NonZeroU64;
+
 use jiff::SignedDuration;
 use operator::cluster::identity::METRICS_PORT;
 use simulator::{
@@ -38,7 +40,8 @@ pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions
     };
     let has_own_nodes = setup.applied("Node").next().is_some();
     let nodes = if has_own_nodes { 0 } else { environment.nodes as usize };
-    WorldOptions { seed, nodes, timings, places: setup.places, workers }
+    let disk_speed = environment.disk_speed.and_then(|it| NonZeroU64::new(u64::from(it) << 20));
+    WorldOptions { seed, nodes, timings, places: setup.places, workers, disk_speed }
 }
 
 /// Applies the settings that are not options of the simulator.

@@ -6,6 +6,7 @@
 
 mod abilities;
 mod environment;
+mod first_nodes;
 mod in_process_operator;
 pub mod kube;
 mod links;

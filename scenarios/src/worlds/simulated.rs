@@ -75,6 +75,9 @@ pub(crate) async fn run(
     if let Some(time) = request.scenario.surroundings.environment.snapshot_transfer {
         pods.access().store.set_snapshot_transfer_duration(time.duration());
     }
+    if let Some(placing) = super::first_nodes::place_members(world, &request.scenario) {
+        tasks.spawn(placing);
+    }
     let simulated = SimulatedWorld::start(world.clone(), pods, start_operator, request).await?;
     let recorder = Arc::clone(&simulated.recorder);
     let user = User::new(Arc::new(simulated), NAMESPACE).await;

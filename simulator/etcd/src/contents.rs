@@ -68,6 +68,13 @@ impl Disk {
         self.map_data_dirs(summarize_data_dir).into_iter().flatten().collect()
     }
 
+    /// Returns the size in bytes of the largest database file on the disk.
+    #[must_use]
+    pub fn largest_database_bytes(&self) -> u64 {
+        let largest = self.map_data_dirs(|dir| dir.allocated).into_iter().max();
+        largest.and_then(|it| u64::try_from(it).ok()).unwrap_or_default()
+    }
+
     /// Returns the highest revision in an uncorrupted data directory, and that database as a snapshot file.
     #[must_use]
     pub fn copy_database(&self) -> Option<(i64, Vec<u8>)> {

@@ -3,7 +3,7 @@
 //! Only etcd images of the configured versions can be pulled. Any other image fails with `ErrImagePull`, unless
 //! the runtime has a substitute or a stub for it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, num::NonZeroU64, sync::Arc, time::Duration};
 
 use object_store::{ObjectStoreExt, path::Path};
 
@@ -41,6 +41,8 @@ pub struct EtcdImages {
     pub versions: Vec<Version>,
     /// The number of simulated etcd processes started so far.
     pub starts: u64,
+    /// See [`WorldOptions::disk_speed`](crate::world::WorldOptions::disk_speed).
+    pub disk_speed: Option<NonZeroU64>,
 }
 
 impl Images for EtcdImages {
@@ -86,12 +88,21 @@ const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 
 const SNAPSHOT_RESTORE_DURATION: Duration = Duration::from_millis(80);
 
+/// A restore downloads, verifies and rewrites the database. In `docs/reference/benchmarks.md`, that takes 21 s per GiB,
+/// and one copy takes 7.5 s.
+const RESTORE_TO_COPY_TIME_RATIO: f64 = 21.0 / 7.5;
+
 impl EtcdImages {
     /// Starts a simulated `etcdutl`, which supports only `snapshot restore FILE …` and `version`.
     fn start_etcdutl(&self, host: HostId, launch_spec: ContainerLaunchSpec) -> Box<dyn Process> {
+        let disk_speed = self.disk_speed;
         let work = async move {
             tokio::time::sleep(SNAPSHOT_RESTORE_DURATION).await;
-            match run_etcdutl(&launch_spec).await {
+            let result = run_etcdutl(&launch_spec).await;
+            if let Some(speed) = disk_speed.filter(|_| result.is_ok()) {
+                tokio::time::sleep(restore_duration(&launch_spec, speed)).await;
+            }
+            match result {
                 Ok(()) => OneShotProcessResult { code: 0, words: String::new() },
                 Err(why) => OneShotProcessResult { code: 1, words: format!("Error: {why}") },
             }
@@ -116,6 +127,12 @@ impl EtcdImages {
             ),
         })
     }
+}
+
+fn restore_duration(restore: &ContainerLaunchSpec, disk_speed: NonZeroU64) -> Duration {
+    let bytes = restore.disks.values().map(etcd::Disk::largest_database_bytes).max();
+    let copy = bytes.unwrap_or_default() as f64 / disk_speed.get() as f64;
+    Duration::from_secs_f64(copy * RESTORE_TO_COPY_TIME_RATIO)
 }
 
 /// Returns the command line of an etcd container, which defaults to plain `etcd`. Fails if the container runs any other

@@ -26,6 +26,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, SocketAddr},
+    num::NonZeroU64,
     sync::Arc,
 };
 
@@ -81,6 +82,9 @@ pub struct WorldOptions {
     /// The cluster's layout: which nodes can attach each volume, and whether the control plane has its own node.
     pub places: ClusterTopology,
     pub workers: WorkerNodeOptions,
+    /// The bytes per second at which a member's database is copied and restored. By default, a copy runs at 1 Gbit/s,
+    /// and the time of a restore does not depend on the size.
+    pub disk_speed: Option<NonZeroU64>,
 }
 
 impl WorldOptions {
@@ -88,7 +92,7 @@ impl WorldOptions {
     #[must_use]
     pub fn new(seed: Seed) -> Self {
         let (timings, places, workers) = Default::default();
-        Self { seed, nodes: 3, timings, places, workers }
+        Self { seed, nodes: 3, timings, places, workers, disk_speed: None }
     }
 }
 

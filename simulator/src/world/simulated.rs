@@ -47,6 +47,9 @@ impl SimWorld {
         options: WorldOptions,
         versions: Vec<Version>,
     ) -> io::Result<Self> {
+        if let Some(speed) = options.disk_speed {
+            simulation.net.set_bandwidth(speed.get());
+        }
         let net: Arc<dyn Net> = Arc::new(simulation.net.clone());
         let platform = Platform { net, clock: simulation.clock, trace: simulation.trace.clone() };
         Self::start_on_platform(platform, options, versions).await
@@ -61,7 +64,7 @@ impl SimWorld {
         options: WorldOptions,
         versions: Vec<Version>,
     ) -> io::Result<Self> {
-        let seed = options.seed.derive("etcd");
+        let (seed, disk_speed) = (options.seed.derive("etcd"), options.disk_speed);
         let (mut pods, agents) = (None, AgentInterceptorCell::default());
         let volume_wrapper = VolumeWrapperCell::default();
         let runtime = |context: RuntimeContext| {
@@ -73,6 +76,7 @@ impl SimWorld {
                 seed,
                 versions,
                 starts: 0,
+                disk_speed,
             };
             let images = EtcdAndAgentImages {
                 etcd,

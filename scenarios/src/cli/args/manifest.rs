@@ -8,7 +8,7 @@ use std::{
 use clap::Args;
 
 use crate::{
-    manifest::{Manifest, ManifestError},
+    manifest::{Manifest, ManifestError, Subject},
     report::run::WorldKind,
 };
 
@@ -31,7 +31,8 @@ impl ManifestOption {
     /// Call this after the world is prepared, which may run the command again in a child process.
     pub(crate) fn load(&self, world: WorldKind) -> Result<Option<Arc<Manifest>>, ManifestError> {
         if !self.manifest.is_empty() && self.loaded.get().is_none() {
-            let manifest = Manifest::load(&self.manifest, world != WorldKind::Kube)?;
+            let is_simulated = world != WorldKind::Kube;
+            let manifest = Manifest::load(&self.manifest, Subject::NewCluster, is_simulated)?;
             manifest.notes.lines().iter().for_each(|line| eprintln!("{line}"));
             self.loaded.get_or_init(|| Arc::new(manifest));
         }

@@ -1,4 +1,5 @@
-//! `scenarios assess`: runs each failure with several seeds, and then tries changes that may improve the worst run.
+//! `scenarios assess`: checks that the cluster runs at all, runs each failure with several seeds, and then tries changes
+//! that may improve the worst run.
 
 use std::{path::Path, thread};
 
@@ -11,39 +12,46 @@ use super::{
     bad_input_error,
     interruption::RunInProgress,
     jobs,
-    option_checks::{check_etcd_option, check_kube_options},
+    option_checks::{check_etcd_option, check_kube_options, reject_if},
     outputs,
     recording::RunRecording,
     save_scenario_file,
 };
 use crate::{
-    assess::{Assessment, Failure, Measurement, Row, candidates},
+    assess::{
+        Assessment, AssumptionOptions, Assumptions, Baseline, Failure, Figures, Finding,
+        FindingKind, Measurement, Row, candidates, remedies, trial_scenario, without_backups,
+    },
     cli::{
         AssessArgs,
         output::{assessment as output, page, progress::ProgressSpinner},
     },
     lost_output::record_error,
-    manifest::{Manifest, printable},
+    manifest::{Manifest, Subject, printable},
     report::{
         Report, RunParameters, Verdict,
         panic::catch_panic,
         reproduce,
         run::{RunRequest, WorldKind},
     },
-    scenario::Scenario,
+    scenario::{Diagnostic, Scenario},
     stop_signal::received_stop_signal,
     worlds::{self, PreparedWorld},
 };
 
+/// The name of the run without a failure.
+const TRIAL_NAME: &str = "trial";
+
 struct Assessor<'a> {
     options: &'a AssessArgs,
     world: PreparedWorld,
+    assumptions: &'a Assumptions,
+    /// The manifest that the failures run against. After a finding, it differs from the user's.
     manifest: Manifest,
+    findings: Vec<Finding>,
 }
 
-/// One run of a failure.
-struct Trial {
-    failure: Failure,
+struct FinishedRun {
     scenario: Scenario,
     report: Report,
     recording: RunRecording,
@@ -51,37 +59,74 @@ struct Trial {
 
 pub(super) fn assess(options: &AssessArgs) -> CommandResult<Verdict> {
     validate_options(options)?;
+    let baseline = options.baseline.as_deref().map(Baseline::read).transpose();
+    let baseline = baseline.map_err(bad_input_error)?;
     let world = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
     let world = into_prepared_world(world)?;
-    let manifest = Manifest::load(&options.files, options.world != WorldKind::Kube)?;
-    let assessor = Assessor { options, world, manifest };
-    let mut rows = assessor.run_failures(&assessor.select_failures()?)?;
-    let mut improvements = Vec::new();
-    let find = |row: &Row| assessor.find_improvement(row);
-    jobs::run_parallel_ordered(&rows, assessor.jobs(), find, |it| {
-        it.map(|it| improvements.push(it))
-    })?;
-    rows.iter_mut().zip(improvements).for_each(|(row, found)| row.improvement = found);
-    let (manifest, world) = (&assessor.manifest, options.world.name());
-    let assessment =
-        Assessment { manifest, world, seeds: options.seeds, rows, required: &options.require };
+    let subject = Subject::GivenCluster { choice: options.cluster.as_deref() };
+    let manifest = &Manifest::load(&options.files, subject, options.world != WorldKind::Kube)?;
+    let assumptions = &Assumptions::new(
+        manifest,
+        AssumptionOptions {
+            database_mebibytes: options.database_size,
+            disk_speed: options.disk_speed,
+            attach_time: options.attach_time,
+            has_simulated_disks: options.world == WorldKind::Sim,
+        },
+    );
+    let findings = Vec::from_iter(Finding::of_running_cluster(manifest));
+    let mut assessor =
+        Assessor { options, world, assumptions, manifest: manifest.clone(), findings };
+    let failures = assessor.select_failures()?;
+    baseline.iter().try_for_each(|it| check_baseline_applies(it, &failures))?;
+    let rows =
+        if assessor.run_trials()? { assessor.assess_failures(&failures)? } else { Vec::new() };
+    let assessment = Assessment {
+        manifest,
+        assumptions,
+        world: options.world.name(),
+        seeds: options.seeds,
+        findings: assessor.findings,
+        rows,
+        required: &options.require,
+        baseline: baseline.as_ref(),
+    };
     write_results(options, &assessment);
-    let is_unmet = assessment.rows.iter().any(|row| assessment.fails_requirement(row));
-    Ok(if is_unmet { Verdict::Liveness } else { Verdict::Pass })
+    Ok(if assessment.objections().is_empty() { Verdict::Pass } else { Verdict::Liveness })
 }
 
 fn validate_options(options: &AssessArgs) -> CommandResult {
     check_kube_options(options.world, &options.kube, false)?;
     check_etcd_option(options.world, options.etcd.as_deref(), "")?;
-    let saved = options.save.as_ref().map(|it| scenario_path(it, Failure::PodLoss));
-    let paths = [("junit", &options.junit), ("html", &options.html), ("save", &saved)];
+    reject_if(
+        options.world != WorldKind::Sim
+            && (options.disk_speed.is_some() || options.attach_time.is_some()),
+        "--disk-speed and --attach-time require `--world sim`, because real disks have their own \
+         speed. Remove these options",
+    )?;
+    let saved = options.save.as_ref().map(|it| scenario_path(it, TRIAL_NAME));
+    let paths = [
+        ("junit", &options.junit),
+        ("html", &options.html),
+        ("markdown", &options.markdown),
+        ("save", &saved),
+    ];
     paths.iter().try_for_each(|(option, path)| {
         path.iter().try_for_each(|it| outputs::check_output_path(option, it))
     })
 }
 
-fn scenario_path(folder: &Path, failure: Failure) -> std::path::PathBuf {
-    folder.join(format!("{failure}.scenario"))
+/// A comparison of nothing would pass.
+fn check_baseline_applies(baseline: &Baseline, failures: &[Failure]) -> CommandResult {
+    reject_if(
+        !failures.iter().any(|it| baseline.has_row(*it))
+            && !baseline.has_finding(FindingKind::Creation),
+        "--baseline has none of the failures that would run. Record it again with the same --only",
+    )
+}
+
+fn scenario_path(folder: &Path, name: &str) -> std::path::PathBuf {
+    folder.join(format!("{name}.scenario"))
 }
 
 fn write_results(options: &AssessArgs, assessment: &Assessment<'_>) {
@@ -89,23 +134,31 @@ fn write_results(options: &AssessArgs, assessment: &Assessment<'_>) {
         true => println!("{:#}", output::render_json(assessment)),
         false => println!("{}", output::render_text(assessment)),
     }
-    if let Some(path) = &options.junit {
-        outputs::write_output_file("junit", path, &output::render_junit(assessment))
-            .unwrap_or_else(record_error);
+    let write = |option, path: Option<&Path>, render: fn(&Assessment<'_>) -> String| {
+        if let Some(path) = path {
+            outputs::write_output_file(option, path, &render(assessment))
+                .unwrap_or_else(record_error);
+        }
+    };
+    write("junit", options.junit.as_deref(), output::render_junit);
+    write("html", options.html.as_deref(), page::assessment::render_html);
+    write("markdown", options.markdown.as_deref(), output::render_markdown);
+    for row in &assessment.rows {
+        save_scenario(options, &row.failure.to_string(), &row.scenario);
     }
-    if let Some(path) = &options.html {
-        outputs::write_output_file("html", path, &page::assessment::render_html(assessment))
-            .unwrap_or_else(record_error);
-    }
-    assessment.rows.iter().for_each(|row| save_scenario(options, row.failure, &row.scenario));
 }
 
-fn save_scenario(options: &AssessArgs, failure: Failure, scenario: &Scenario) {
+fn save_scenario(options: &AssessArgs, name: &str, scenario: &Scenario) {
     if let Some(folder) = &options.save
-        && let Err(error) = save_scenario_file(&scenario_path(folder, failure), scenario)
+        && let Err(error) = save_scenario_file(&scenario_path(folder, name), scenario)
     {
         record_error(error);
     }
+}
+
+fn untestable_manifest_error(errors: Vec<Diagnostic>) -> CommandError {
+    let why = errors.first().map(|it| it.message.as_str()).unwrap_or_default();
+    bad_input_error(format!("the manifest cannot be tested: {why}"))
 }
 
 impl Assessor<'_> {
@@ -121,10 +174,12 @@ impl Assessor<'_> {
             self.world.abilities().map_err(|it| CommandError::Cannot(it.to_string()))?;
         let mut selected = Vec::new();
         for &failure in Failure::value_variants() {
-            let is_named = only.contains(&failure) || require.contains(&failure);
+            let is_named =
+                only.contains(&failure) || require.iter().any(|it| it.failure == failure);
             // The next patch release may not exist, which would look like an outage.
             let is_unsure = failure == Failure::Upgrade && *world == WorldKind::Kube && !is_named;
-            match abilities.check_can_run(&self.scenario(&self.manifest, failure, *seed)?, None) {
+            let scenario = failure.scenario(&self.manifest, self.assumptions, *seed);
+            match abilities.check_can_run(&scenario.map_err(untestable_manifest_error)?, None) {
                 _ if !is_named && !only.is_empty() => {}
                 Ok(()) if is_unsure => eprintln!(
                     "skipped {failure}: name it with --only if the next patch release exists"
@@ -145,59 +200,93 @@ impl Assessor<'_> {
         Ok(selected)
     }
 
-    fn scenario(
-        &self,
-        manifest: &Manifest,
-        failure: Failure,
-        seed: u64,
-    ) -> CommandResult<Scenario> {
-        // A run depends only on its seed, and any three successive seeds sample the whole interval.
-        let phase = (seed % 1000 * 382 % 1000) as f64 / 1000.0;
-        failure.scenario(manifest, seed, phase).map_err(|errors| {
-            let why = errors.first().map(|it| it.message.as_str()).unwrap_or_default();
-            bad_input_error(format!("the manifest cannot be tested: {why}"))
-        })
+    /// Records the problems that the cluster has without a failure, and adapts the manifest to them. Returns whether the
+    /// failures can run.
+    fn run_trials(&mut self) -> CommandResult<bool> {
+        loop {
+            let trial = self.run_trial(&self.manifest)?;
+            let kind = FindingKind::shown_by(&trial.report, self.assumptions);
+            if kind.is_none() && trial.report.verdict == Verdict::Pass {
+                return Ok(true);
+            }
+            save_scenario(self.options, TRIAL_NAME, &trial.scenario);
+            let Some(kind) = kind.filter(|it| !self.has_finding(*it)) else {
+                return Err(unusable_run_error(&trial.report));
+            };
+            let (remedy, repaired) = self.find_remedy(kind)?.unzip();
+            self.findings.push(Finding::from_trial(kind, &trial.report, remedy));
+            self.manifest = match (kind, repaired) {
+                (FindingKind::Creation, _) => return Ok(false),
+                (FindingKind::Backups, _) => without_backups(&self.manifest),
+                (_, repaired) => repaired,
+            }
+            .ok_or_else(|| unusable_run_error(&trial.report))?;
+        }
+    }
+
+    fn has_finding(&self, kind: FindingKind) -> bool {
+        self.findings.iter().any(|it| it.kind == kind)
+    }
+
+    /// Returns the first change with which the trial run gets past the problem `kind`.
+    fn find_remedy(&self, kind: FindingKind) -> CommandResult<Option<(String, Manifest)>> {
+        // Only simulation is fast enough to try several changes.
+        if self.options.world != WorldKind::Sim && kind != FindingKind::Quota {
+            return Ok(None);
+        }
+        for (advice, changed) in remedies(&self.manifest, kind, self.assumptions) {
+            let trial = self.run_trial(&changed)?.report;
+            let next = FindingKind::shown_by(&trial, self.assumptions);
+            if next.map_or(trial.verdict == Verdict::Pass, |next| next > kind) {
+                return Ok(Some((advice, changed)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn assess_failures(&self, failures: &[Failure]) -> CommandResult<Vec<Row>> {
+        let mut rows = self.run_failures(failures)?;
+        let mut improvements = Vec::new();
+        let find = |row: &Row| self.find_improvement(row);
+        jobs::run_parallel_ordered(&rows, self.jobs(), find, |it| {
+            it.map(|it| improvements.push(it))
+        })?;
+        rows.iter_mut().zip(improvements).for_each(|(row, found)| row.improvement = found);
+        Ok(rows)
     }
 
     fn run_failures(&self, failures: &[Failure]) -> CommandResult<Vec<Row>> {
         let runs: Vec<_> =
             failures.iter().flat_map(|it| self.seeds().map(|seed| (*it, seed))).collect();
         let (mut rows, mut progress, mut done) = (Vec::new(), ProgressSpinner::on_stderr(), 0);
-        let run = |&(failure, seed): &(Failure, u64)| self.run(&self.manifest, failure, seed);
-        let ran = jobs::run_parallel_ordered(&runs, self.jobs(), run, |trial| {
+        let run = |&(failure, seed): &(Failure, u64)| {
+            (failure, self.run_failure(&self.manifest, failure, seed))
+        };
+        let ran = jobs::run_parallel_ordered(&runs, self.jobs(), run, |(failure, run)| {
             done += 1;
             progress.show(&format!("{done} of {} runs", runs.len()));
-            self.keep_if_worst(&mut rows, trial?)
+            self.add_to_row(&mut rows, failure, run?)
         });
         progress.clear();
         ran.map(|()| rows)
     }
 
-    fn keep_if_worst(&self, rows: &mut Vec<Row>, trial: Trial) -> CommandResult {
-        let Some(worst) = Measurement::from_report(&trial.report, &self.manifest, trial.failure)
-        else {
-            save_scenario(self.options, trial.failure, &trial.scenario);
-            return Err(unusable_run_error(&trial.report));
+    fn add_to_row(&self, rows: &mut Vec<Row>, failure: Failure, run: FinishedRun) -> CommandResult {
+        let FinishedRun { scenario, report, recording } = run;
+        let Some(worst) = Measurement::from_report(&report, &self.manifest, failure) else {
+            save_scenario(self.options, &failure.to_string(), &scenario);
+            return Err(unusable_run_error(&report));
         };
-        let Trial { failure, scenario, report, recording } = trial;
-        let (timeline, longest_write_outage) =
-            (recording.render_timeline(&report), worst.impact.longest_write_outage);
-        let row = Row {
-            failure,
-            worst,
-            longest_write_outage,
-            report,
-            scenario,
-            timeline,
-            improvement: None,
-        };
+        let (figures, timeline) =
+            (Figures::of_run(&worst, &self.manifest), recording.render_timeline(&report));
+        let row = Row { failure, figures, worst, report, scenario, timeline, improvement: None };
         match rows.last_mut().filter(|it| it.failure == failure) {
             Some(known) => {
-                let longest = known.longest_write_outage.max(longest_write_outage);
+                let figures = known.figures.merge(&row.figures);
                 if row.worst.severity() > known.worst.severity() {
                     *known = row;
                 }
-                known.longest_write_outage = longest;
+                known.figures = figures;
             }
             None => rows.push(row),
         }
@@ -206,8 +295,9 @@ impl Assessor<'_> {
 
     /// Returns the first candidate change that helps, with its worst run. Only simulation is fast enough for this.
     fn find_improvement(&self, row: &Row) -> CommandResult<Option<(String, Measurement)>> {
-        let all = candidates(&self.manifest, row.failure, row.worst.outcome);
-        for (advice, changed) in all.filter(|_| self.options.world == WorldKind::Sim) {
+        let can_back_up = !self.has_finding(FindingKind::Backups);
+        let all = candidates(&self.manifest, row.failure, row.worst.outcome, can_back_up);
+        for (advice, changed) in all.into_iter().filter(|_| self.options.world == WorldKind::Sim) {
             if let Some(after) = self.measure_improvement(row, &changed)? {
                 return Ok(Some((advice, after)));
             }
@@ -223,8 +313,8 @@ impl Assessor<'_> {
     ) -> CommandResult<Option<Measurement>> {
         let mut runs = Vec::new();
         for seed in self.seeds() {
-            let trial = self.run(changed, row.failure, seed)?;
-            match Measurement::from_report(&trial.report, changed, row.failure) {
+            let run = self.run_failure(changed, row.failure, seed)?;
+            match Measurement::from_report(&run.report, changed, row.failure) {
                 Some(after) if after.improves_on(&row.worst) => runs.push(after),
                 _ => return Ok(None),
             }
@@ -236,14 +326,28 @@ impl Assessor<'_> {
         self.options.seed..=self.options.seed.saturating_add(self.options.seeds - 1)
     }
 
-    fn run(&self, manifest: &Manifest, failure: Failure, seed: u64) -> CommandResult<Trial> {
-        let (scenario, subject) =
-            (self.scenario(manifest, failure, seed)?, self.subject(failure, seed));
+    fn run_trial(&self, manifest: &Manifest) -> CommandResult<FinishedRun> {
+        let seed = self.options.seed;
+        let scenario = trial_scenario(manifest, self.assumptions, seed);
+        self.run(scenario.map_err(untestable_manifest_error)?, self.subject(None, seed))
+    }
+
+    fn run_failure(
+        &self,
+        manifest: &Manifest,
+        failure: Failure,
+        seed: u64,
+    ) -> CommandResult<FinishedRun> {
+        let scenario = failure.scenario(manifest, self.assumptions, seed);
+        self.run(scenario.map_err(untestable_manifest_error)?, self.subject(Some(failure), seed))
+    }
+
+    fn run(&self, scenario: Scenario, subject: RunParameters) -> CommandResult<FinishedRun> {
         let in_progress = RunInProgress::new(self.options.world, &subject);
         let request = RunRequest {
             ends_when_broken: true,
             allow_untested: true,
-            ..RunRequest::new(scenario.clone(), seed)
+            ..RunRequest::new(scenario.clone(), subject.seed)
         };
         let (mut recording, began) = (RunRecording::default(), real_monotonic_time());
         let ran = catch_panic(|| {
@@ -254,28 +358,30 @@ impl Assessor<'_> {
         });
         let ran = recording.outcome_or_crash(ran)?;
         if let Some(signal) = received_stop_signal().filter(|_| ran.outcome.interrupted) {
-            eprintln!("interrupted {failure}, seed {seed}");
+            eprintln!("interrupted {}, seed {}", subject.scenario, subject.seed);
             return Err(CommandError::StoppedBy(signal));
         }
         let report = recording.build_report(subject, ran, real_monotonic_time() - began);
-        Ok(Trial { failure, scenario, report, recording })
+        Ok(FinishedRun { scenario, report, recording })
     }
 
-    fn subject(&self, failure: Failure, seed: u64) -> RunParameters {
+    fn subject(&self, failure: Option<Failure>, seed: u64) -> RunParameters {
         let AssessArgs { files, world, kube, etcd, .. } = self.options;
         let mut args = vec!["scenarios".to_owned(), "assess".to_owned()];
         args.extend(files.iter().map(|it| it.display().to_string()));
-        args.extend([
-            format!("--only={failure}"),
-            format!("--seed={seed}"),
-            "--seeds=1".to_owned(),
-        ]);
+        let AssessArgs { cluster, database_size, disk_speed, attach_time, .. } = self.options;
+        args.extend(cluster.iter().map(|it| format!("--cluster={it}")));
+        args.extend(database_size.map(|it| format!("--database-size={it}Mi")));
+        args.extend(disk_speed.map(|it| format!("--disk-speed={it}Mi")));
+        args.extend(attach_time.map(|it| format!("--attach-time={}ms", it.as_millis())));
+        args.extend(failure.map(|it| format!("--only={it}")));
+        args.extend([format!("--seed={seed}"), "--seeds=1".to_owned()]);
         args.extend((*world != WorldKind::Sim).then(|| format!("--world={}", world.name())));
         args.extend(
             etcd.iter().map(|it| format!("--etcd={}", it.display())).chain(kube.to_arguments()),
         );
         RunParameters {
-            scenario: failure.to_string(),
+            scenario: failure.map_or(TRIAL_NAME.to_owned(), |it| it.to_string()),
             world: world.name().to_owned(),
             seed,
             etcd_version: self.manifest.cluster.version.to_string(),

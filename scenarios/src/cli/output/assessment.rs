@@ -1,18 +1,26 @@
-//! The result of `scenarios assess` as text, JSON and JUnit XML.
-
-use std::time::Duration;
+//! The result of `scenarios assess` as text, Markdown, JSON and JUnit XML.
 
 use serde_json::{Value, json};
 
-use super::{junit::write_test_case, markup::escape_markup};
+use super::{junit::write_test_case, markup::escape_markup, summary::escape_markdown};
 use crate::{
-    assess::{Assessment, Measurement, Outcome, Row},
+    assess::{Assessment, Failure, Finding, Measurement, Outcome, Period, Row, format_time},
     manifest::printable,
     report::format_count,
 };
 
-pub(super) const HEADINGS: [&str; 5] =
-    ["failure", "outcome", "longest write outage", "writes lost", "change that improves it"];
+pub(super) type Cells = [String; 6];
+
+pub(super) const HEADINGS: [&str; 6] = [
+    "failure",
+    "outcome",
+    "longest write outage",
+    "writes lost",
+    "time to full redundancy",
+    "change that improves it",
+];
+
+const NO_CHANGE_FOUND: &str = "none found";
 
 pub(super) fn title(assessment: &Assessment<'_>) -> String {
     let cluster = &assessment.manifest.cluster;
@@ -26,53 +34,104 @@ pub(super) fn title(assessment: &Assessment<'_>) -> String {
     )
 }
 
-pub(super) fn cells(assessment: &Assessment<'_>, row: &Row) -> [String; 5] {
-    let outage = match row.worst.has_lasting_outage() {
-        true => "did not end".to_owned(),
-        false => format_time(row.longest_write_outage),
+/// Returns the result in one sentence.
+pub(super) fn conclusion(assessment: &Assessment<'_>) -> String {
+    let (name, rows) = (&assessment.manifest.cluster.name, &assessment.rows);
+    let with = |outcome| rows.iter().filter(move |it| it.figures.outcome == outcome);
+    let (survived, all) = (with(Outcome::Survives).count(), format_count(rows.len(), "failure"));
+    let mut parts = vec![match rows.len() {
+        0 => format!("EtcdCluster {name} could not be assessed"),
+        _ => format!("EtcdCluster {name} survives {survived} of {all}"),
+    }];
+    parts.extend(assessment.findings.iter().map(|it| it.kind.problem().to_owned()));
+    for (outcome, effect) in [
+        (Outcome::DataLoss, "it loses data in"),
+        (Outcome::ManualRecovery, "it needs a person after"),
+        (Outcome::Outage, "it stops accepting writes during"),
+    ] {
+        let names: Vec<String> = with(outcome).map(|it| it.failure.to_string()).collect();
+        parts.extend(names.split_last().map(|(last, others)| match others {
+            [] => format!("{effect} {last}"),
+            _ => format!("{effect} {} and {last}", others.join(", ")),
+        }));
+    }
+    parts.join("; ") + "."
+}
+
+/// Returns what the runs assumed, replaced and left out.
+pub(super) fn notes(assessment: &Assessment<'_>) -> Vec<String> {
+    let assumed = assessment.assumptions.lines.iter().map(|it| format!("assumed: {it}"));
+    let mut lines: Vec<String> = assumed.chain(assessment.manifest.notes.lines()).collect();
+    let is_new = |row: &&Row| assessment.baseline.is_some_and(|it| !it.has_row(row.failure));
+    let new = assessment.rows.iter().filter(is_new);
+    lines.extend(new.map(|it| format!("not compared: {}, which the baseline lacks", it.failure)));
+    lines
+}
+
+pub(super) fn table(assessment: &Assessment<'_>) -> Vec<Cells> {
+    let findings = assessment.findings.iter().map(|it| {
+        let remedy = printable(it.remedy.as_deref().unwrap_or(NO_CHANGE_FOUND));
+        [it.kind.name(), it.kind.state(), "", "", "", &remedy].map(str::to_owned)
+    });
+    findings.chain(assessment.rows.iter().map(cells)).collect()
+}
+
+fn cells(row: &Row) -> Cells {
+    let figures = &row.figures;
+    let describe = |period: Period, unlimited: &str| match period {
+        Period::UntilNodeReturns if row.failure == Failure::ZoneOutage => {
+            "until the zone returns".to_owned()
+        }
+        Period::Unlimited => unlimited.to_owned(),
+        period => period.to_string(),
     };
-    let mut lost = describe_loss(&row.worst);
-    lost.extend(assessment.backup_interval(row).map(|it| format!(" (up to {})", format_time(it))));
+    let outage = match (figures.outage(), figures.reaction_time_s) {
+        (Period::Seconds(all), reaction) if reaction >= 1.0 => {
+            format!("{} + {reaction:.0} s to react", format_time(all - reaction))
+        }
+        (outage, _) => describe(outage, "did not end"),
+    };
+    let mut lost = describe_loss(figures.all_data_lost, figures.writes_lost_s);
+    lost.extend(figures.backup_interval_s.map(|it| format!(" (up to {})", format_time(it))));
     let improvement = row.improvement.as_ref().map(|(advice, after)| match after.outcome {
-        Outcome::DataLoss => format!("{advice} (then {} lost)", describe_loss(after)),
+        Outcome::DataLoss => {
+            let lost = describe_loss(after.impact.is_all_data_lost, seconds_lost(after));
+            format!("{advice} (then {lost} lost)")
+        }
         outcome => format!("{advice} (then: {outcome})"),
     });
-    let none = if row.worst.outcome == Outcome::Survives { "" } else { "none found" };
+    let none = if figures.outcome == Outcome::Survives { "" } else { NO_CHANGE_FOUND };
     [
         row.failure.to_string(),
-        row.worst.outcome.to_string(),
+        figures.outcome.to_string(),
         outage,
         lost,
+        describe(figures.without_redundancy(), "not reached"),
         improvement.unwrap_or(none.to_owned()),
     ]
 }
 
-fn describe_loss(measurement: &Measurement) -> String {
-    match measurement.writes_lost() {
-        _ if measurement.impact.is_all_data_lost => "all".to_owned(),
-        None => "unknown".to_owned(),
-        Some(Duration::ZERO) => "none".to_owned(),
-        Some(lost) => format!("{:.0} s", lost.as_secs_f64().ceil()),
-    }
+fn seconds_lost(run: &Measurement) -> Option<f64> {
+    run.writes_lost().map(|it| it.as_millis() as f64 / 1000.0)
 }
 
-fn format_time(time: Duration) -> String {
-    match time.as_secs() {
-        0..10 => format!("{:.1} s", time.as_secs_f64()),
-        seconds @ 10..7200 => format!("{seconds} s"),
-        seconds @ 7200..172_800 => format!("{} h", seconds.div_ceil(3600)),
-        seconds => format!("{} days", seconds.div_ceil(86_400)),
+fn describe_loss(is_all_lost: bool, seconds: Option<f64>) -> String {
+    match seconds {
+        _ if is_all_lost => "all".to_owned(),
+        None => "unknown".to_owned(),
+        Some(0.0) => "none".to_owned(),
+        Some(lost) => format!("{:.0} s", lost.ceil()),
     }
 }
 
 /// Returns what the table has no room for.
-pub(super) fn details(assessment: &Assessment<'_>, row: &Row) -> Vec<String> {
+pub(super) fn details(row: &Row) -> Vec<String> {
     let steps = row.worst.impact.manual_steps.iter().map(|it| format!("the user had to {it}"));
     let mut lines: Vec<String> = steps.collect();
     lines.extend(
         row.worst.unrecovered.iter().map(|it| format!("the cluster did not recover: {it}")),
     );
-    lines.extend(assessment.backup_interval(row).map(|it| {
+    lines.extend(row.figures.backup_interval_s.map(|it| {
         format!(
             "every write since the last backup is lost, and backups are up to {} apart",
             format_time(it)
@@ -81,92 +140,122 @@ pub(super) fn details(assessment: &Assessment<'_>, row: &Row) -> Vec<String> {
     lines.iter().map(|it| printable(it)).collect()
 }
 
+pub(super) fn finding_details(finding: &Finding) -> Vec<String> {
+    let details = finding.details.iter().map(|it| printable(it));
+    [finding.kind.problem().to_owned()].into_iter().chain(details).collect()
+}
+
+/// Returns the details of all rows, each line with the name of its row.
+fn all_details(assessment: &Assessment<'_>) -> Vec<String> {
+    let findings = assessment.findings.iter();
+    let findings = findings.map(|it| (it.kind.name().to_owned(), finding_details(it)));
+    let rows = assessment.rows.iter().map(|it| (it.failure.to_string(), details(it)));
+    let named = |(name, lines): (String, Vec<String>)| {
+        lines.into_iter().map(move |line| format!("{name}: {line}"))
+    };
+    findings.chain(rows).flat_map(named).collect()
+}
+
+/// Returns `PASS` or `FAILED`, each time with a reason. Nothing, if the user has set no goal and the cluster runs.
+pub(super) fn verdicts(assessment: &Assessment<'_>) -> Vec<(&'static str, String)> {
+    let objections = assessment.objections();
+    if !objections.is_empty() {
+        return objections.into_iter().map(|it| ("FAILED", it)).collect();
+    }
+    let required = match assessment.required {
+        [] => None,
+        all if all.iter().any(|it| it.has_limits()) => Some("the cluster meets every requirement"),
+        _ => Some("the cluster survives every required failure"),
+    };
+    let compared = assessment.baseline.map(|_| "no row is worse than in the baseline");
+    required.into_iter().chain(compared).map(|it| ("PASS", it.to_owned())).collect()
+}
+
 pub(crate) fn render_text(assessment: &Assessment<'_>) -> String {
-    let rows = assessment.rows.iter().map(|row| cells(assessment, row));
-    let table: Vec<[String; 5]> = [HEADINGS.map(str::to_owned)].into_iter().chain(rows).collect();
+    let table = [vec![HEADINGS.map(str::to_owned)], table(assessment)].concat();
     let width =
         |column: usize| table.iter().map(|it| it[column].chars().count()).max().unwrap_or(0);
     let mut lines = vec![title(assessment)];
-    lines.extend(assessment.manifest.notes.lines());
+    lines.extend(notes(assessment));
     lines.push(String::new());
     for row in &table {
         let cells = row.iter().enumerate().map(|(at, cell)| format!("{cell:0$}   ", width(at)));
         lines.push(cells.collect::<String>().trim_end().to_owned());
     }
     lines.push(String::new());
-    for row in &assessment.rows {
-        lines.extend(details(assessment, row).iter().map(|it| format!("{}: {it}", row.failure)));
-    }
-    let unmet: Vec<String> =
-        assessment.rows.iter().filter_map(|it| unmet_requirement(assessment, it)).collect();
-    if unmet.is_empty() && !assessment.required.is_empty() {
-        lines.push("PASS  the cluster survives every required failure".to_owned());
-    }
-    lines.extend(unmet.iter().map(|it| format!("FAILED  {it}")));
+    lines.extend(all_details(assessment));
+    lines.extend(verdicts(assessment).iter().map(|(verdict, why)| format!("{verdict}  {why}")));
     lines.join("\n").trim_end().to_owned()
 }
 
-fn unmet_requirement(assessment: &Assessment<'_>, row: &Row) -> Option<String> {
-    assessment.fails_requirement(row).then(|| {
-        format!(
-            "the cluster must survive {}, but the outcome is {}",
-            row.failure, row.worst.outcome
-        )
-    })
+pub(crate) fn render_markdown(assessment: &Assessment<'_>) -> String {
+    let line = |cells: &Cells| {
+        format!("| {} |\n", cells.each_ref().map(|it| escape_markdown(it)).join(" | "))
+    };
+    let mut page = format!("### {}\n\n", escape_markdown(&conclusion(assessment)));
+    for (verdict, why) in verdicts(assessment) {
+        page += &format!("**{verdict}**: {}\n\n", escape_markdown(&why));
+    }
+    page += &line(&HEADINGS.map(str::to_owned));
+    page += &format!("|{}\n", "---|".repeat(HEADINGS.len()));
+    page.extend(table(assessment).iter().map(line));
+    page.push('\n');
+    let items = [all_details(assessment), vec![title(assessment)], notes(assessment)].concat();
+    page.extend(items.iter().map(|it| format!("- {}\n", escape_markdown(it))));
+    page
 }
 
 pub(crate) fn render_json(assessment: &Assessment<'_>) -> Value {
-    let seconds = |time: Duration| time.as_millis() as f64 / 1000.0;
     let results = assessment.rows.iter().map(|row| {
         let improvement = row.improvement.as_ref().map(|(advice, after)| {
-            json!({"change": advice, "outcome": after.outcome, "writes_lost_s": after.writes_lost().map(seconds)})
+            json!({"change": advice, "outcome": after.outcome, "writes_lost_s": seconds_lost(after)})
         });
-        json!({
-            "failure": row.failure.to_string(),
-            "outcome": row.worst.outcome,
-            "longest_write_outage_s": seconds(row.longest_write_outage),
-            "writes_lost_s": row.worst.writes_lost().map(seconds),
-            "all_data_lost": row.worst.impact.is_all_data_lost,
-            "backup_interval_s": assessment.backup_interval(row).map(seconds),
-            "recovered": row.worst.unrecovered.is_none(),
-            "manual_steps": row.worst.impact.manual_steps,
-            "latency": row.report.latency,
-            "improvement": improvement,
-            "required": assessment.required.contains(&row.failure),
-            "seed": row.report.subject.seed,
-        })
+        let mut result = json!(row.figures);
+        result["failure"] = row.failure.to_string().into();
+        result["manual_steps"] = json!(row.worst.impact.manual_steps);
+        result["latency"] = json!(row.report.latency);
+        result["improvement"] = json!(improvement);
+        result["required"] = assessment.required.iter().any(|it| it.failure == row.failure).into();
+        result["seed"] = row.report.subject.seed.into();
+        result
+    });
+    let findings = assessment.findings.iter().map(|it| {
+        json!({"finding": it.kind.name(), "remedy": it.remedy, "details": finding_details(it)})
     });
     let cluster = &assessment.manifest.cluster;
     json!({
         "cluster": {"name": cluster.name, "size": cluster.size, "version": cluster.version.to_string()},
         "world": assessment.world,
         "seeds": assessment.seeds,
+        "assumptions": assessment.assumptions.lines,
         "notes": assessment.manifest.notes,
+        "findings": findings.collect::<Vec<_>>(),
         "results": results.collect::<Vec<_>>(),
+        "failed": assessment.objections(),
     })
 }
 
-/// Each failure is a test case, which fails only if it is required and the cluster does not survive it.
+/// Each row is a test case, which fails if it makes the assessment fail.
 pub(crate) fn render_junit(assessment: &Assessment<'_>) -> String {
-    let (mut cases, mut failures) = (String::new(), 0);
+    let (mut cases, mut tests, mut failures) = (String::new(), 0, 0);
+    let mut add = |name: &str, seconds: f64, objections: Vec<String>, details: Vec<String>| {
+        let why = (!objections.is_empty()).then(|| [objections, details].concat().join("\n"));
+        (tests, failures) = (tests + 1, failures + usize::from(why.is_some()));
+        write_test_case(&mut cases, "assess", name, seconds, why.as_deref());
+    };
+    for finding in &assessment.findings {
+        let objections = Vec::from_iter(assessment.objection_to_finding(finding));
+        add(finding.kind.name(), 0.0, objections, finding_details(finding));
+    }
     for row in &assessment.rows {
-        let unmet = unmet_requirement(assessment, row);
-        failures += usize::from(unmet.is_some());
-        let why = unmet.map(|it| [vec![it], details(assessment, row)].concat().join("\n"));
-        write_test_case(
-            &mut cases,
-            "assess",
-            &row.failure.to_string(),
-            row.report.wall.as_secs_f64(),
-            why.as_deref(),
-        );
+        let seconds = row.report.wall.as_secs_f64();
+        add(&row.failure.to_string(), seconds, assessment.objections_to_row(row), details(row));
     }
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"assess {}\" \
-         tests=\"{}\" failures=\"{failures}\">\n{cases}    <system-out>{}</system-out>\n  \
+         tests=\"{tests}\" failures=\"{failures}\">\n{cases}    <system-out>{}</system-out>\n  \
          </testsuite>\n</testsuites>\n",
         escape_markup(&assessment.manifest.cluster.name),
-        assessment.rows.len(),
         escape_markup(&render_text(assessment)),
     )
 }

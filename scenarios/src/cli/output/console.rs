@@ -191,6 +191,9 @@ impl ConsoleReporter {
 
 fn traffic_summary(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
+    // The outage also counts the time in which the clients had stopped for a recovery.
+    let outage = report.impact.as_ref().map(|it| it.longest_write_outage).unwrap_or_default();
+    let longest_stall = outage.max(std::time::Duration::from_millis(traffic.longest_stall_ms));
     Some(format!(
         "clients: {} acknowledged, {} with unknown outcome. {} answered, {} unanswered. {} on \
          keys shared between clients, {} with unknown outcome. Longest time without an \
@@ -201,6 +204,6 @@ fn traffic_summary(report: &Report) -> Option<String> {
         traffic.failed_reads,
         format_count(traffic.shared, "operation"),
         traffic.shared_unknown,
-        format_short_duration(std::time::Duration::from_millis(traffic.longest_stall_ms)),
+        format_short_duration(longest_stall),
     ))
 }

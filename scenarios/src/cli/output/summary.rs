@@ -66,7 +66,7 @@ fn markdown_code_block(text: &str) -> String {
 }
 
 /// Puts `text` on one line and escapes it so that none of it is read as Markdown or HTML.
-fn escape_markdown(text: &str) -> String {
+pub(super) fn escape_markdown(text: &str) -> String {
     let mut escaped = String::new();
     for c in text.replace(char::is_control, " ").trim().chars() {
         match c {

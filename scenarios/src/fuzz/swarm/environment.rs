@@ -31,6 +31,7 @@ pub(crate) fn random_environment(seed: Seed) -> ScenarioInfrastructure {
             .filter(|_| is_drawn("late node", 0.4)),
         volume_attachment: span("attachment", &[1_000, 5_000, 15_000])
             .filter(|_| is_drawn("attachment", 0.4)),
+        disk_speed: None,
         requires_probes: is_drawn("probes", 0.08),
         requires_unique_selectors: is_drawn("selectors", 0.08),
         denies_metrics: is_drawn("mesh", 0.05),

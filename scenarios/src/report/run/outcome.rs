@@ -11,7 +11,9 @@ use chaos::{
 };
 use simulator::kubernetes::api::CreateDeleteCounts;
 
-use crate::report::{AdapterNotes, ClientImpact, SimulationCost, UntestedFault, Verdict};
+use crate::report::{
+    AdapterNotes, ClientImpact, ClientSeconds, SimulationCost, UntestedFault, Verdict,
+};
 
 /// The results of executing a scenario. Together with the run parameters, they make up a report.
 #[derive(Clone, Debug)]
@@ -26,6 +28,8 @@ pub struct RunOutcome {
     pub interrupted: bool,
     pub traffic: Option<HistorySummary>,
     pub latency: Option<ClientLatencies>,
+    /// Empty in a soak run.
+    pub client_seconds: ClientSeconds,
     /// Set only for unscripted scenarios.
     pub impact: Option<ClientImpact>,
     /// The logs of client requests and their results, oldest first. Empty unless the run set `keep_histories`.
@@ -75,6 +79,7 @@ impl RunOutcomeWithTrace {
             interrupted: false,
             traffic: None,
             latency: None,
+            client_seconds: ClientSeconds::default(),
             impact: None,
             histories: Vec::new(),
             violations: Vec::new(),

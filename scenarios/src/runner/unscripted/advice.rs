@@ -40,6 +40,9 @@ impl ScenarioRun<'_> {
         let wanted = recommended_steps(&steps).filter(|it| !self.is_futile(it));
         let due = self.user.advice.lock().take_due_step(wanted, self.user.elapsed());
         let Some(step) = due else { return Ok(()) };
+        let (now, policy) = (self.user.elapsed(), self.user.advice.lock().policy);
+        let read_at = now.saturating_sub(policy.map_or(Duration::ZERO, |it| it.delay));
+        self.clients.stats.outages.add_reaction(read_at..now);
         // Boxed, because every observation would otherwise carry the state of this large future.
         Box::pin(self.take_step(&step)).await
     }
@@ -72,6 +75,7 @@ impl ScenarioRun<'_> {
             );
             return Err(RunFailure::new(Verdict::Liveness, why));
         }
+        self.clients.stats.outages.add_reaction(since..now);
         Box::pin(self.take_step(&step)).await.map(|()| true)
     }
 

@@ -11,12 +11,12 @@ mod expect;
 mod requests;
 mod steps;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use chaos::{Observation, Violation, world::WorldOperationError};
 use operator::api::StepAction;
 
-use super::{RunFailure, ScenarioRun, StepResult};
+use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult};
 use crate::{
     checks::oracles::durability::DataRecoveryRequestKind::Restore,
     client::{
@@ -32,6 +32,7 @@ use crate::{
             },
             external::DELETE_EXTERNAL_MEMBERS,
             generic::ANNOTATE_CLUSTER,
+            maintenance::UPGRADE_NODE,
             manual_changes::DELETE_PVCS,
         },
     },
@@ -69,6 +70,9 @@ impl ScenarioRun<'_> {
             self.annotate_and_track_request(key, &value, is_advised).await?;
             return self.observe_and_check_invariants().await;
         }
+        if action.matches_definition(&UPGRADE_NODE) {
+            return Box::pin(self.upgrade_node(action)).await;
+        }
         match action.row.data {
             Deleted => {
                 self.clients.stop_traffic().await;
@@ -92,13 +96,36 @@ impl ScenarioRun<'_> {
         if matches!(action.row.data, Created | Recreated | RestoredIntoNewCluster) {
             let is_rejected = !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
             self.oracles.rejected_creation = is_rejected.then(|| action.clone());
-            let is_recreated = self.checks.disruptions.cluster_deleted_at.is_some();
-            self.oracles
-                .manual_steps
-                .extend(is_recreated.then(|| "recreate the cluster".to_owned()));
+            if let Some(deleted_at) = self.checks.disruptions.cluster_deleted_at {
+                self.oracles.manual_steps.push("recreate the cluster".to_owned());
+                self.clients.stats.outages.add_reaction(deleted_at..self.user.elapsed());
+            }
             self.track_recreated_cluster().await?;
             let rate = self.scenario.traffic.map_or(1, |it| it.puts);
             self.oracles.ledger.get_or_insert_with(|| self.user.start_lost_write_detector(rate));
+        }
+        self.observe_and_check_invariants().await
+    }
+
+    /// A drain can take minutes, so the observations and checks go on.
+    async fn upgrade_node(&mut self, action: &UserAction) -> StepResult {
+        let (user, scenario) = (self.user, self.scenario);
+        let mut upgrade = (action.row.perform)(user, &scenario.cluster, action);
+        let result = loop {
+            tokio::select! {
+                biased;
+                result = &mut upgrade => break result,
+                () = user.sleep_for(OBSERVE_INTERVAL) => {}
+            }
+            self.advance_time(Duration::ZERO).await?;
+            self.observe_and_check_invariants().await?;
+        };
+        match result {
+            Ok(()) => self.record_data_destroyed(),
+            Err(error @ WorldOperationError::Kubernetes { .. }) => {
+                self.record_skipped_line(action, &error.to_string());
+            }
+            Err(error) => return Err(error.into()),
         }
         self.observe_and_check_invariants().await
     }

@@ -1,5 +1,7 @@
-//! User actions for maintenance: pausing reconciliation, and controlling when the operator restarts members.
+//! User actions for maintenance: pausing reconciliation, controlling when the operator restarts members, and
+//! upgrading a node.
 
+use chaos::world::Ability;
 use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION};
 use serde_json::json;
 
@@ -7,7 +9,7 @@ use super::{ACTION_DEFAULTS, ActionDefinition};
 use crate::scenario::state::require_condition;
 
 pub(super) static ACTIONS: &[&ActionDefinition] =
-    &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
+    &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL, &UPGRADE_NODE];
 
 pub(crate) static PAUSE: ActionDefinition = ActionDefinition {
     syntax: "pause the cluster",
@@ -67,5 +69,16 @@ pub(crate) static RESTART_ALL: ActionDefinition = ActionDefinition {
     syntax: "request a rolling restart",
     meaning: "the user annotates all member pods, and the operator restarts them one at a time",
     perform: |user, cluster, _| Box::pin(user.request_member_restarts(&cluster.name)),
+    ..ACTION_DEFAULTS
+};
+
+pub(crate) static UPGRADE_NODE: ActionDefinition = ActionDefinition {
+    syntax: "upgrade the node with the most members",
+    meaning: "as in a managed node upgrade, a new machine joins the zone, and the old one is drained \
+        and then removed with its local disks. If the drain takes over 3 minutes, the upgrade is \
+        skipped. Only for `unscripted` scenarios",
+    check_and_update_state: |state, _| state.require_unscripted_mode().and(state.require_cluster()),
+    needs: &[Ability::ControlKubernetes],
+    perform: |user, cluster, _| Box::pin(user.upgrade_fullest_node(&cluster.name)),
     ..ACTION_DEFAULTS
 };

@@ -9,7 +9,7 @@ use super::{ScenarioFileSection::Heading, Sentence, Statement, StatementBuilder,
 use crate::scenario::{
     Cluster, EnvironmentSetting, ScenarioInvariant, Span, Traffic, VolumeRetention, environment,
     kubernetes_setup,
-    slot::SlotValue::{self, Number, Seed, Text, Version, Yaml},
+    slot::SlotValue::{self, Number, Quoted, Seed, Text, Version, Yaml},
 };
 
 pub(super) static HEADER_SENTENCES: &[Sentence] = &[
@@ -157,6 +157,21 @@ pub(super) static HEADER_SENTENCES: &[Sentence] = &[
         "like a cloud disk, a ReadWriteOnce volume is attached to one node at a time. A pod on \
          another node waits until the volume has moved",
         |values| duration_setting(values, EnvironmentSetting::VolumeAttachment),
+    ),
+    with_args(
+        "disks write <mebibytes> MiB per second",
+        "a new member copies the database at this speed, and a restore takes 2.8 times as long as \
+         a copy. By default, a copy runs at 1 Gbit/s, and a restore takes almost no time",
+        |values| number_setting(values, EnvironmentSetting::DiskSpeed),
+    ),
+    with_args(
+        "member <ordinal> starts on node <value>",
+        "puts the member's first pod and its volume on the node with this name, whatever the \
+         scheduling rules say. The scheduler places its later pods",
+        |values| match values {
+            [Number(ordinal), Quoted(node)] => Some(Statement::FirstNode(*ordinal, node.clone())),
+            _ => None,
+        },
     ),
     without_args(
         environment::REQUIRED_PROBES_SENTENCE,

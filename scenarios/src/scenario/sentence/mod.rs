@@ -53,6 +53,8 @@ pub enum Statement {
     /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
     Environment(EnvironmentSetting),
+    /// The ordinal of a member, and the node on which it starts.
+    FirstNode(u32, String),
     /// The `unscripted` line. It allows actions to overlap in any order, as they do in randomly generated scenarios.
     Unscripted,
     Step(String),

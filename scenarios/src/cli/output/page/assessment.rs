@@ -1,9 +1,12 @@
-//! Renders the HTML report of `scenarios assess`: the table, and the timeline of each row's worst run.
+//! Renders the HTML report of `scenarios assess`: the conclusion, the table, and the timeline of each row's worst run.
 
 use super::{PAGE_CSS, chart, escape_markup, events, render_page_start, run_log::RunLog};
 use crate::{
     assess::Assessment,
-    cli::output::assessment::{HEADINGS, cells, details, title},
+    cli::output::assessment::{
+        HEADINGS, conclusion, details, finding_details, notes, table, title, verdicts,
+    },
+    fuzz::BUILD_VERSION,
     report::Report,
 };
 
@@ -15,14 +18,17 @@ table.results { font: inherit; border-collapse: collapse; margin: 1em 0; }
 .survives { background: #2c7a3f; }
 .outage { background: #a16207; }
 .manual-recovery { background: #c2410c; }
-.data-loss { background: #c0262d; }
+.data-loss, .fails, .over-quota, .cannot-run, .unhealthy { background: #c0262d; }
+.conclusion { font-size: 1.15em; margin: .3em 0; }
+.picture { direction: ltr; }
 ";
 
 /// Renders the part of a run that begins shortly before the failure.
 pub(crate) fn render_timeline(report: &Report, log: &RunLog) -> String {
     let from = report.steps.get(1).map(|it| it.began).unwrap_or_default();
-    let chart =
-        chart::render_chart(report, log, from.saturating_sub(std::time::Duration::from_secs(5)));
+    let from = from.saturating_sub(std::time::Duration::from_secs(5));
+    let view = chart::ChartView { from, fits_screen: true, shows_latency: false };
+    let chart = chart::render_chart(report, log, view);
     let events = events::render_events_by_step(report);
     format!("{chart}<details>\n<summary>Events</summary>\n{events}</details>\n")
 }
@@ -30,30 +36,39 @@ pub(crate) fn render_timeline(report: &Report, log: &RunLog) -> String {
 pub(crate) fn render_html(assessment: &Assessment<'_>) -> String {
     let name = format!("What EtcdCluster {} survives", assessment.manifest.cluster.name);
     let mut html = render_page_start(&name, &[PAGE_CSS, TABLE_CSS].concat());
-    let (name, setting) = (escape_markup(&name), escape_markup(&title(assessment)));
-    let headings = HEADINGS.map(|it| format!("<th>{it}</th>")).concat();
+    let paragraphs = |lines: Vec<String>| -> String {
+        lines.iter().map(|it| format!("<p class=\"said\">{}</p>\n", escape_markup(it))).collect()
+    };
+    let setting = format!("{}, scenarios {}", title(assessment), BUILD_VERSION.as_str());
+    let [name, conclusion, setting] =
+        [name, conclusion(assessment), setting].map(|it| escape_markup(&it));
+    let verdicts =
+        verdicts(assessment).into_iter().map(|(verdict, why)| format!("{verdict}: {why}"));
     html += &format!(
-        "<h1>{name}</h1>\n<p class=\"setting\">{setting}</p>\n<table class=\"results\">\n<tr>{headings}</tr>\n"
+        "<h1>{name}</h1>\n<p class=\"conclusion\">{conclusion}</p>\n{}<p class=\"setting\">{setting}</p>\n\
+         <table class=\"results\">\n<tr>{}</tr>\n",
+        paragraphs(verdicts.collect()),
+        HEADINGS.map(|it| format!("<th>{it}</th>")).concat(),
     );
-    for row in &assessment.rows {
-        let [failure, outcome, rest @ ..] = cells(assessment, row).map(|it| escape_markup(&it));
+    for cells in table(assessment) {
+        let [failure, outcome, rest @ ..] = cells.map(|it| escape_markup(&it));
         html += &format!(
             "<tr><td><a href=\"#{failure}\">{failure}</a></td><td><span class=\"{outcome}\">{outcome}</span></td>{}</tr>\n",
             rest.map(|it| format!("<td>{it}</td>")).concat()
         );
     }
-    let paragraphs = |lines: Vec<String>| -> String {
-        lines.iter().map(|it| format!("<p class=\"said\">{}</p>\n", escape_markup(it))).collect()
-    };
-    html += &format!("</table>\n{}", paragraphs(assessment.manifest.notes.lines()));
+    html += &format!("</table>\n{}", paragraphs(notes(assessment)));
+    for finding in &assessment.findings {
+        let (name, state) = (finding.kind.name(), finding.kind.state());
+        html += &format!("<h2 id=\"{name}\">{name}: {state}</h2>\n");
+        html += &paragraphs(finding_details(finding));
+    }
     for row in &assessment.rows {
         let (failure, outcome) = (row.failure, row.worst.outcome);
         let about = format!("{}. Seed {}.", failure.description(), row.report.subject.seed);
         html += &format!(
             "<h2 id=\"{failure}\">{failure}: {outcome}</h2>\n{}{}<details>\n<summary>Scenario</summary>\n<pre>{}</pre>\n</details>\n",
-            paragraphs(
-                [vec![about], details(assessment, row), row.report.client_figures()].concat()
-            ),
+            paragraphs([vec![about], details(row), row.report.client_figures()].concat()),
             row.timeline,
             escape_markup(&row.scenario.to_string()),
         );

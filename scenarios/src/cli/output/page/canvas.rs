@@ -35,8 +35,8 @@ impl Canvas {
         Self::with_width(from, seconds, (seconds * 9.0).clamp(SCREEN_WIDTH, 6000.0))
     }
 
-    pub(super) fn fitting_one_screen(to: Duration) -> Self {
-        Self::with_width(Duration::ZERO, to.as_secs_f64().max(1.0), SCREEN_WIDTH)
+    pub(super) fn fitting_one_screen(from: Duration, to: Duration) -> Self {
+        Self::with_width(from, to.saturating_sub(from).as_secs_f64().max(1.0), SCREEN_WIDTH)
     }
 
     fn with_width(from: Duration, seconds: f64, drawn: f64) -> Self {

@@ -1,6 +1,6 @@
 //! Lays out the timeline chart of a run.
 //!
-//! The lanes share one time axis. From top to bottom: steps, user actions, pod roles, quorum margin, ready members,
+//! The lanes share one time axis. From top to bottom: steps, user actions, client writes, pod roles, quorum margin, ready members,
 //! status conditions, faults and operator writes. Violations and the run's failure are lines across all lanes.
 
 use std::{
@@ -12,6 +12,7 @@ use chaos::observation::Condition;
 
 use super::{
     canvas::{Canvas, LEFT_MARGIN},
+    clients,
     run_log::{FaultSpan, RunLog},
     writes,
 };
@@ -35,12 +36,31 @@ const HEALTHY_FILL: &str = "#d3ead9";
 const UNHEALTHY_FILL: &str = "#f5c6a8";
 const FAULT_FILL: &str = "#fcd9a5";
 
-pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> String {
-    let end = report.took.max(Duration::from_secs(1));
+#[derive(Clone, Copy)]
+pub(super) struct ChartView {
+    pub(super) from: Duration,
+    /// Whether a long run is compressed, instead of scrolling.
+    pub(super) fits_screen: bool,
+    pub(super) shows_latency: bool,
+}
+
+pub(super) fn render_chart(report: &Report, log: &RunLog, view: ChartView) -> String {
+    let (from, end) = (view.from, report.took.max(Duration::from_secs(1)));
     let log = &log.clipped_to_start_at(from);
-    let mut drawing = ChartBuilder { canvas: Canvas::new(from, end), y: 0.0, from, end, log };
+    let canvas = if view.fits_screen {
+        Canvas::fitting_one_screen(from, end)
+    } else {
+        Canvas::new(from, end)
+    };
+    let mut drawing = ChartBuilder { canvas, y: 0.0, from, end, log };
     drawing.draw_user_actions();
     let top = drawing.y;
+    let seconds = report.client_seconds.0.range(from.as_secs()..end.as_secs().max(from.as_secs()));
+    let seconds: Vec<_> = seconds.map(|(at, it)| (Duration::from_secs(*at), *it)).collect();
+    drawing.y += clients::draw_writes(&mut drawing.canvas, drawing.y, &seconds);
+    if view.shows_latency {
+        drawing.y += clients::draw_latency(&mut drawing.canvas, drawing.y, &seconds);
+    }
     drawing.draw_pod_roles();
     drawing.draw_quorum_margin();
     drawing.draw_ready_members();
@@ -76,6 +96,7 @@ fn render_legend() -> String {
     let faults =
         entry('■', (FAULT_FILL, "lasting fault")) + &entry('●', ("#d97706", "one-off fault"));
     let groups = [
+        ("Client writes", clients::LEGEND.map(|it| entry('■', it)).concat()),
         ("Members", roles),
         ("Quorum margin", margin),
         ("Conditions", conditions),

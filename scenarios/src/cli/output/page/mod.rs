@@ -2,13 +2,14 @@
 //!
 //! Invariants: the page needs no scripts or other files; all text is escaped.
 //!
-//! [`run_log`] collects the data during the run, `chart` lays it out, `canvas` writes the SVG, `events` lists the
+//! [`run_log`] collects the data during the run, `chart` and `clients` lay it out, `canvas` writes the SVG, `events` lists the
 //! events, and `writes` names the planner rule behind each write. `soak` and `assessment` render the reports of those
 //! commands.
 
 pub(crate) mod assessment;
 mod canvas;
 mod chart;
+mod clients;
 mod events;
 pub(crate) mod run_log;
 pub(crate) mod soak;
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::{
     report::{RUN_TIME_AFTER_VIOLATION, Report, Verdict},
-    scenario::Scenario,
+    scenario::{Expectation, Instruction, Scenario},
 };
 use run_log::RunLog;
 
@@ -57,7 +58,12 @@ pub(crate) fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) ->
     html += &render_reproduce_command(&subject.reproduce);
     html.push_str(&events::render_events_before_violation(report));
     let early = truncate_after_first_violation(report);
-    html.push_str(&render_charts(report, early.as_ref(), log));
+    html.push_str(&render_charts(
+        report,
+        early.as_ref(),
+        log,
+        may_have_missed_latency_goal(report, scenario),
+    ));
     let until_violation = early.as_ref().map(|early| log.clipped_to_end_at(early.took));
     html.push_str(&writes::render_operator_writes_table(until_violation.as_ref().unwrap_or(log)));
     html.push_str("<div class=\"columns\">\n");
@@ -71,6 +77,16 @@ pub(crate) fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) ->
         html += &format!("<details>\n<summary>{summary}</summary>\n{all}</details>\n");
     }
     html + "</body>\n</html>\n"
+}
+
+/// Whether the run failed an expectation, and the scenario has one about the clients' requests.
+fn may_have_missed_latency_goal(report: &Report, scenario: &Scenario) -> bool {
+    use Expectation::{FailedRequests, Latency, NoStall};
+    let is_goal =
+        |it: &Expectation| matches!(it, Latency { .. } | NoStall { .. } | FailedRequests { .. });
+    let has_goal = scenario.finally.iter().any(is_goal)
+        || scenario.instructions().any(|it| matches!(it, Instruction::Expect(it) if is_goal(it)));
+    has_goal && report.verdict == Verdict::Liveness
 }
 
 /// Returns a copy of `report` that ends just after its first violation. `None` if the run did not go on past that.
@@ -90,19 +106,25 @@ fn truncate_after_first_violation(report: &Report) -> Option<Report> {
 
 /// Renders two timeline charts: a close-up, and the whole run. The close-up shows the last minutes of the run, or the
 /// minutes before the first invariant violation if there was one. `until_violation` is the report up to that violation.
-fn render_charts(report: &Report, until_violation: Option<&Report>, log: &RunLog) -> String {
-    let all = chart::render_chart(report, log, Duration::ZERO);
+fn render_charts(
+    report: &Report,
+    until_violation: Option<&Report>,
+    log: &RunLog,
+    shows_latency: bool,
+) -> String {
+    let view = |from| chart::ChartView { from, fits_screen: false, shows_latency };
+    let all = chart::render_chart(report, log, view(Duration::ZERO));
     let (title, detail) = match until_violation {
         Some(until_violation) => {
             let log = log.clipped_to_end_at(until_violation.took);
             let from = until_violation.took.saturating_sub(ZOOMED_CHART_DURATION);
             let title = "Timeline up to the first invariant violation".to_owned();
-            (title, chart::render_chart(until_violation, &log, from))
+            (title, chart::render_chart(until_violation, &log, view(from)))
         }
         // A run barely longer than the detail window needs only one chart.
         None if report.took < ZOOMED_CHART_DURATION.mul_f64(1.25) => return all,
         None => {
-            let end = chart::render_chart(report, log, report.took - ZOOMED_CHART_DURATION);
+            let end = chart::render_chart(report, log, view(report.took - ZOOMED_CHART_DURATION));
             (format!("The last {}", format_elapsed(ZOOMED_CHART_DURATION)), end)
         }
     };

@@ -113,7 +113,7 @@ fn render_plot(
         7_200..172_800 => ("h", 3_600.0),
         _ => ("d", 86_400.0),
     };
-    let mut canvas = Canvas::fitting_one_screen(last.at);
+    let mut canvas = Canvas::fitting_one_screen(Duration::ZERO, last.at);
     let (ticks, bottom) = (ticks_up_to(peak), PLOT_TOP + PLOT_HEIGHT);
     let top_value = ticks.last().copied().unwrap_or(1.0);
     let y_of = |value: f64| bottom - value / top_value * PLOT_HEIGHT;
