@@ -10,7 +10,7 @@ use std::{
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::k8s::quantity::to_thousandths;
+use operator::{api::RestorePhase, k8s::quantity::to_thousandths};
 
 use crate::destructive_call::DestructiveCall;
 
@@ -76,6 +76,7 @@ pub struct ObservedBackup {
     pub of_cluster: Option<u64>,
     /// Whether the operator has bound the backup to an etcd cluster in `status.clusterID`.
     pub has_cluster_id: bool,
+    pub has_failed: bool,
     /// The backup's contents, once its status says that it is complete.
     pub content: Option<ObservedBackupMetadata>,
 }
@@ -121,6 +122,10 @@ pub struct ObservedCluster {
     pub conditions: Vec<Condition>,
     /// When the last backup drill (restore test) passed, according to the status.
     pub drilled: Option<String>,
+    /// The phase of the last restore, or of the one in progress.
+    pub restore_phase: Option<RestorePhase>,
+    /// The revision up to which that restore has brought the data back.
+    pub restored_revision: Option<i64>,
     pub deleting: bool,
     /// Whether restarting healthy members requires an approval that the user has not given.
     pub awaits_approval: bool,

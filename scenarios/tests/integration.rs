@@ -11,6 +11,7 @@ mod assess;
 mod campaign;
 mod catalogue;
 mod command_line;
+mod debugging;
 mod edited_files;
 mod invariant_checks;
 mod kube;

@@ -86,6 +86,8 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         conditions,
         drilled: optional_string(&status["backup"]["drill"]["ended"])
             .filter(|_| status["backup"]["drill"]["passed"] == true),
+        restore_phase: serde_json::from_value(status["restore"]["phase"].clone()).ok(),
+        restored_revision: status["restore"]["revision"].as_i64(),
         deleting: metadata.deletion_timestamp.is_some(),
         awaits_approval: spec["maintenance"].is_object()
             && spec["maintenance"]["windows"].as_array().is_none_or(Vec::is_empty)

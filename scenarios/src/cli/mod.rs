@@ -29,7 +29,7 @@ pub use args::{
 
 pub(crate) use crate::fuzz::BUILD_VERSION;
 pub use crate::fuzz::Shard;
-use crate::worlds::kube::KubeOptions;
+use crate::{scenario::Span, worlds::kube::KubeOptions};
 
 /// Runs test scenarios against an etcd operator, in simulation or on real clusters, and checks its behaviour.
 #[derive(Debug, Parser)]
@@ -151,6 +151,21 @@ pub struct ReplayArgs {
     /// Also write an HTML report with a timeline of the run.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub html: Option<PathBuf>,
+    /// Also write a trace of every call, log line and change of an object.
+    #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
+    pub trace: Option<PathBuf>,
+    /// Stop the run at this time, such as 7.5s, and serve its objects, events and pod logs read-only until Ctrl-C.
+    #[arg(
+        long,
+        value_name = "TIME",
+        value_parser = parse_time_in_run,
+        requires = "kubeconfig",
+        conflicts_with_all = ["json", "html", "trace"]
+    )]
+    pub until: Option<Span>,
+    /// With --until: the file to write for kubectl. It must not exist, and is removed at the end.
+    #[arg(long, value_name = "FILE", requires = "until")]
+    pub kubeconfig: Option<PathBuf>,
 }
 
 /// Options of `scenarios check-determinism`.
@@ -162,6 +177,13 @@ pub struct CheckDeterminism {
     /// The number of seeds to check, starting at 1.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: u64,
+}
+
+/// Also accepts the plain seconds of a trace line, such as `7.512000`.
+fn parse_time_in_run(text: &str) -> Result<Span, String> {
+    let seconds = text.trim().trim_end_matches(['s', ' ']).parse::<f64>().ok();
+    let span = seconds.and_then(|it| Span::from_millis((it * 1e6).round().div_euclid(1e3) as u64));
+    span.map_or_else(|| text.parse(), Ok)
 }
 
 /// Parses the output path of a report, and rejects a `.scenario` file. If the user forgets to give the path, the next

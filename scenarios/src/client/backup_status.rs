@@ -54,6 +54,7 @@ impl User {
             uid: text(&metadata["uid"]),
             of_cluster: id.and_then(|id| u64::from_str_radix(id, 16).ok()),
             has_cluster_id: status["clusterID"].is_string(),
+            has_failed: status["phase"] == "Failed",
             content: (status["phase"] == "Completed").then(|| ObservedBackupMetadata {
                 cluster: text(&status["cluster"]),
                 revision: status["revision"].as_i64().unwrap_or_default(),

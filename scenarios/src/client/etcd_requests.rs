@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{User, UserResult};
 
+pub(super) const NO_SPACE_ERROR: &str = "database space exceeded";
+
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an etcd request is retried, since the cluster may briefly have no leader.
 const ETCD_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,6 +36,9 @@ impl User {
                 Err(_) => format!("no response within {ETCD_REQUEST_ATTEMPT_TIMEOUT:?}"),
             };
             if started.elapsed() >= ETCD_RETRY_TIMEOUT {
+                let is_full = why.contains(NO_SPACE_ERROR);
+                *self.has_met_full_database.lock() = is_full;
+                let why = if is_full { "the database has reached its quota" } else { &why };
                 return Err(WorldOperationError::etcd_request_failed(why));
             }
             sleep(Duration::from_millis(250)).await;

@@ -9,12 +9,13 @@ use chaos::world::{NAMESPACE, WorldOperationError, WorldResult};
 use etcd_client::{Client, CompactionOptions, DeleteOptions, Error};
 use tokio::time::{Instant, sleep};
 
-use super::{User, UserResult, compaction::compact_unless_compacted};
+use super::{
+    User, UserResult, compaction::compact_unless_compacted, etcd_requests::NO_SPACE_ERROR,
+};
 
 /// The value size of each put: 1 MiB, which is below etcd's request limit of 1.5 MiB.
 const FILLER_VALUE_BYTES: usize = 1 << 20;
 const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
-const NO_SPACE_ERROR: &str = "database space exceeded";
 /// How long to wait for restarting members to accept writes.
 const MEMBER_WRITABLE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

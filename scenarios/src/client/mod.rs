@@ -112,6 +112,8 @@ pub struct User {
     has_label_service: Mutex<bool>,
     /// Whether the scenario writes so much data that etcd's backend quota must be raised from 1 GiB to 2 GiB.
     pub(crate) writes_much: Mutex<bool>,
+    /// Whether the last etcd request that the user gave up on was rejected for the quota.
+    pub(crate) has_met_full_database: Mutex<bool>,
     /// Whether the scenario has created EtcdClusters in another namespace.
     pub(crate) has_neighbours: Mutex<bool>,
     has_hanging_endpoint: Mutex<bool>,
@@ -153,6 +155,7 @@ impl User {
             original_bootstrap: Mutex::default(),
             has_label_service: Mutex::default(),
             writes_much: Mutex::default(),
+            has_met_full_database: Mutex::default(),
             has_neighbours: Mutex::default(),
             has_hanging_endpoint: Mutex::default(),
             placeholders: Mutex::default(),

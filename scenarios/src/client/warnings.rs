@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::{Api, api::ListParams};
 
 use super::{KubeErrorContext, User, UserResult};
@@ -13,6 +13,8 @@ pub(crate) struct WarningEvent {
     /// `KIND/NAME REASON`.
     pub(crate) about: String,
     pub(crate) message: String,
+    /// Whether the event is about a pod that is still Pending. Its problem lasts, although the event is not repeated.
+    pub(crate) is_pod_pending: bool,
 }
 
 impl User {
@@ -23,6 +25,9 @@ impl User {
         let mut events = listed.context("list the events")?.items;
         events.retain(|event| event.type_.as_deref() == Some("Warning"));
         events.sort_by_key(latest_event_timestamp);
+        let pods: Api<Pod> = Api::namespaced(self.world.kube(), &self.namespace);
+        let pending = pods.list(&ListParams::default().fields("status.phase=Pending")).await;
+        let pending = pending.map(|it| it.items).unwrap_or_default();
         let mut warnings: Vec<WarningEvent> = Vec::new();
         for event in events {
             let object = &event.involved_object;
@@ -33,7 +38,9 @@ impl User {
             let age = age.and_then(|it| it.try_into().ok()).unwrap_or_default();
             let message = event.message.unwrap_or_default();
             warnings.retain(|it| (&it.about, &it.message) != (&about, &message));
-            warnings.push(WarningEvent { at: self.elapsed().saturating_sub(age), about, message });
+            let is_pod_pending = pending.iter().any(|it| it.metadata.uid == object.uid);
+            let at = self.elapsed().saturating_sub(age);
+            warnings.push(WarningEvent { at, about, message, is_pod_pending });
         }
         Ok(warnings)
     }

@@ -9,8 +9,8 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::Manifest;
 use crate::scenario::{
-    Action, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioInfrastructure,
-    UserAction, VolumeRetention,
+    Action, EnvironmentSetting, Expectation, Instruction, KubernetesSetup, Scenario,
+    ScenarioInfrastructure, UserAction, VolumeRetention,
     actions::{
         EffectOnClusterData::{Created, Recreated, RestoredIntoNewCluster},
         cluster::SCALE,
@@ -18,6 +18,8 @@ use crate::scenario::{
     },
     library::{NamedScenario, built_in_scenario_text},
     parse,
+    sentence::Statement,
+    source_lines::SourceLines,
 };
 
 /// Words of the action sentences, each with the section of the spec on which such an action depends.
@@ -29,63 +31,78 @@ const SECTIONS_BY_WORD: [(&str, &[&str]); 5] = [
     ("options", &["database", "grow volumes"]),
 ];
 
-/// Why a scenario cannot test the user's cluster.
+/// Why a scenario cannot test the user's cluster. Several reasons each get a line.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct Contradiction(String);
+#[error("{}", .0.join("\n  and "))]
+pub(crate) struct Contradiction(Vec<String>);
 
 type Fit<T = ()> = Result<T, Contradiction>;
 
 fn refuse_if(is_contradiction: bool, why: impl FnOnce() -> String) -> Fit {
-    if is_contradiction { Err(Contradiction(why())) } else { Ok(()) }
+    if is_contradiction { Err(Contradiction(vec![why()])) } else { Ok(()) }
 }
 
 impl Manifest {
     pub(crate) fn fit(&self, NamedScenario { name, scenario }: &NamedScenario) -> Fit<Scenario> {
-        self.check_cluster(scenario)?;
-        if built_in_scenario_text(name).is_some() {
+        // Nobody edits a built-in scenario, so one reason is enough.
+        let is_built_in = built_in_scenario_text(name).is_some();
+        let lines =
+            if is_built_in { SourceLines::default() } else { SourceLines::of_scenario(name) };
+        let mut reasons = self.conflicts_with_cluster(scenario, &lines);
+        if is_built_in && reasons.is_empty() {
             self.check_independence(scenario)?;
         }
+        reasons.extend(self.conflicts_with_surroundings(&scenario.surroundings, &lines));
         let mut fitted = Scenario {
             cluster: self.cluster.clone(),
-            surroundings: self.fit_surroundings(&scenario.surroundings)?,
+            surroundings: self.fit_surroundings(&scenario.surroundings),
             ..scenario.clone()
         };
         self.adapt_instructions(&mut fitted, scenario.cluster.size);
-        parse(&fitted.to_string()).map_err(|errors| {
-            let first = errors.first().map(|it| format!("`{}`: {}", it.text.trim(), it.message));
-            Contradiction(first.unwrap_or_default())
-        })
+        let parsed = parse(&fitted.to_string());
+        reasons.extend(parsed.as_ref().err().into_iter().flatten().map(|error| {
+            let text = error.text.trim();
+            let is_meant = |it: &Statement| it.to_instruction_text().as_deref() == Some(text);
+            lines.locate(is_meant, &format!("`{text}`: {}", error.message))
+        }));
+        reasons.truncate(if is_built_in { 1 } else { usize::MAX });
+        parsed.ok().filter(|_| reasons.is_empty()).ok_or(Contradiction(reasons))
     }
 
-    fn check_cluster(&self, scenario: &Scenario) -> Fit {
+    fn conflicts_with_cluster(&self, scenario: &Scenario, lines: &SourceLines) -> Vec<String> {
         let (own, spec) = (&scenario.cluster, self.cluster.to_etcd_cluster_spec());
-        refuse_if(own.spec.is_some(), || "it has its own spec".to_owned())?;
+        let mut reasons = Vec::new();
+        if own.spec.is_some() {
+            let why = "it has its own spec. Move those fields to the manifest";
+            reasons.push(lines.locate(|it| matches!(it, Statement::Spec(_)), why));
+        }
         let header = scenario.surroundings.own.iter().map(ToString::to_string);
-        let mut lines = header.chain(scenario.instructions().map(ToString::to_string));
-        let names_cluster = |line: &String| {
+        let mut texts = header.chain(scenario.instructions().map(ToString::to_string));
+        let names_cluster = |line: String| {
             line.split(|c: char| !c.is_alphanumeric() && c != '-')
                 .any(|it| it == own.name || it.starts_with(&format!("{}-", own.name)))
         };
-        refuse_if(own.name != self.cluster.name && lines.any(|it| names_cluster(&it)), || {
-            format!("it refers to the cluster as {}", own.name)
-        })?;
-        for action in actions(scenario) {
-            let is_about_backups = action.row.needs.contains(&Ability::RunBackupPods);
-            let adds_store =
-                || actions(scenario).any(|it| it.yaml_argument().value()["backup"].is_object());
-            refuse_if(
-                is_about_backups && spec["backup"]["store"].is_null() && !adds_store(),
-                || "it takes backups, and the manifest has no `spec.backup.store`".to_owned(),
-            )?;
-            let patch = action.yaml_argument().value();
-            let overridden = find_overridden_field(&self.input.spec, patch, "spec");
-            let overridden = overridden.filter(|_| action.matches_definition(&CREATE_WITH_SPEC));
-            refuse_if(overridden.is_some(), || {
-                format!("it creates the cluster with another `{}`", overridden.unwrap_or_default())
-            })?;
+        if own.name != self.cluster.name && texts.any(names_cluster) {
+            let why =
+                format!("it refers to the cluster as {}, not {}", own.name, self.cluster.name);
+            reasons
+                .push(lines.locate(|it| it.to_instruction_text().is_some_and(names_cluster), &why));
         }
-        Ok(())
+        let backs_up = |it: &UserAction| it.row.needs.contains(&Ability::RunBackupPods);
+        let adds_store =
+            actions(scenario).any(|it| it.yaml_argument().value()["backup"].is_object());
+        if actions(scenario).any(backs_up) && spec["backup"]["store"].is_null() && !adds_store {
+            let why = "it takes backups, and the manifest has no `spec.backup.store`";
+            reasons.push(lines.locate(|it| it.user_action().is_some_and(backs_up), why));
+        }
+        for action in actions(scenario).filter(|it| it.matches_definition(&CREATE_WITH_SPEC)) {
+            let patch = action.yaml_argument().value();
+            reasons.extend(find_overridden_field(&self.input.spec, patch, "spec").map(|field| {
+                let why = format!("it creates the cluster with another `{field}`");
+                lines.locate(|it| it.user_action() == Some(action), &why)
+            }));
+        }
+        reasons
     }
 
     fn check_independence(&self, scenario: &Scenario) -> Fit {
@@ -136,23 +153,39 @@ impl Manifest {
     }
 
     /// The scenario's nodes and volumes take the place of stand-ins, but not of those in the manifest.
-    fn fit_surroundings(&self, own: &KubernetesSetup) -> Fit<KubernetesSetup> {
-        refuse_if(sets_nodes(own) && self.nodes.are_required, || {
-            "it has its own nodes, and the manifest has or selects others".to_owned()
-        })?;
-        let volumes = Some(own.places.volumes).filter(|it| *it != VolumeTopology::Everywhere);
-        refuse_if(
-            volumes.zip(self.volumes.of_members).is_some_and(|(own, given)| own != given),
-            || "its volumes differ from those of the manifest's StorageClass".to_owned(),
-        )?;
-        let volumes = volumes.unwrap_or(VolumeTopology::Zone);
+    fn conflicts_with_surroundings(
+        &self,
+        own: &KubernetesSetup,
+        lines: &SourceLines,
+    ) -> Vec<String> {
+        use EnvironmentSetting::{LateNode, Nodes, Tainted};
+        let mut reasons = Vec::new();
+        if sets_nodes(own) && self.nodes.are_required {
+            let is_about_nodes = |it: &Statement| {
+                matches!(it, Statement::Environment(Nodes(_) | Tainted | LateNode(_)))
+                    || it
+                        .user_action()
+                        .is_some_and(|it| it.yaml_argument().value()["kind"] == "Node")
+            };
+            let why = "it has its own nodes, and the manifest has or selects others";
+            reasons.push(lines.locate(is_about_nodes, why));
+        }
+        if own_volumes(own).zip(self.volumes.of_members).is_some_and(|(own, given)| own != given) {
+            let why = "its volumes differ from those of the manifest's StorageClass";
+            reasons.push(lines.locate(|it| matches!(it, Statement::VolumesIn(_)), why));
+        }
+        reasons
+    }
+
+    fn fit_surroundings(&self, own: &KubernetesSetup) -> KubernetesSetup {
+        let volumes = own_volumes(own).unwrap_or(VolumeTopology::Zone);
         let mut setup = own.clone();
         let nodes = if sets_nodes(own) { &[][..] } else { &self.nodes.all };
         if sets_nodes(own) {
             setup.places.volumes = volumes;
         }
         setup.preparations.splice(..0, self.preparations(nodes, volumes));
-        Ok(setup)
+        setup
     }
 
     /// Makes the lines of `scenario`, which was written for `own_size` members, expect the user's cluster.
@@ -191,6 +224,10 @@ impl Manifest {
 
 fn actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
     scenario.instructions().filter_map(Instruction::user_action)
+}
+
+fn own_volumes(setup: &KubernetesSetup) -> Option<VolumeTopology> {
+    Some(setup.places.volumes).filter(|it| *it != VolumeTopology::Everywhere)
 }
 
 fn sets_nodes(setup: &KubernetesSetup) -> bool {

@@ -333,7 +333,7 @@ impl ScenarioRun<'_> {
         member_count: u32,
         duration: Span,
     ) -> StepResult {
-        if !self.has_converged {
+        if self.converged_at.is_none() {
             let converged = |observation: &Observation| observation.check_converged(member_count);
             self.wait_until_observed(expectation, CLUSTER_CREATION_TIMEOUT, converged).await?;
         }

@@ -135,7 +135,8 @@ struct ScenarioRun<'a> {
     last: Option<Observation>,
     /// The operator's call counts at the last observation.
     last_call_counts: ApiAndEtcdCallCounts,
-    has_converged: bool,
+    /// When the cluster was last seen to have converged.
+    converged_at: Option<Duration>,
     status_at_violation: Option<Vec<String>>,
     /// A soak run skips the faults that the test environment cannot inject.
     is_soak: bool,
@@ -162,7 +163,7 @@ impl<'a> ScenarioRun<'a> {
             findings: ThirdPartyOperatorFindings::default(),
             last: None,
             last_call_counts: ApiAndEtcdCallCounts::default(),
-            has_converged: false,
+            converged_at: None,
             status_at_violation: None,
             is_soak: request.soak.is_some(),
             ends_when_broken: request.ends_when_broken,
@@ -297,6 +298,13 @@ impl<'a> ScenarioRun<'a> {
         outages.client_impact(end, &self.oracles, || pods.any(|it| self.user.pod_has_etcd_data(it)))
     }
 
+    fn has_full_database(&self) -> bool {
+        let resource = self.last.as_ref().and_then(|it| it.resource.as_ref());
+        let mut conditions = resource.iter().flat_map(|it| &it.conditions);
+        *self.user.has_met_full_database.lock()
+            || conditions.any(|it| it.kind == "Available" && it.reason == "NoSpace")
+    }
+
     fn take_untested_lines(&mut self) -> Vec<UntestedFault> {
         let mut untested = self.take_untested_faults();
         let edits = self.applied_spec.unexpected_rejections().map(|it| (it, EditRejected));
@@ -329,7 +337,7 @@ impl<'a> ScenarioRun<'a> {
         let said = match self.status_at_violation.take() {
             _ if !has_failed => Vec::new(),
             Some(summary) => summary,
-            None => status_summary(self.user, self.last.as_ref()).await,
+            None => status_summary(self.user, self.last.as_ref(), self.converged_at).await,
         };
         let remarks = self.findings.to_notes(self.user, &run_result).await;
         let run_result = run_result
@@ -343,6 +351,7 @@ impl<'a> ScenarioRun<'a> {
             (None, Ok(())) => (Verdict::Pass, None),
         };
         RunOutcome {
+            has_full_database: self.has_full_database(),
             verdict,
             reason,
             unmet,

@@ -29,7 +29,7 @@ impl ScenarioRun<'_> {
         self.last_call_counts = calls.unwrap_or_default();
         self.emit_snapshot(ClusterSnapshot::from_observation(&observed, made.as_ref()));
         self.clients.stats.outages.has_deleted_pod |=
-            self.has_converged && observed.pods.iter().any(|it| it.deleting);
+            self.converged_at.is_some() && observed.pods.iter().any(|it| it.deleting);
         for violation in self.checks.monitor.check_observation(&observed) {
             self.add_violation_to_timeline(&violation);
         }
@@ -44,11 +44,13 @@ impl ScenarioRun<'_> {
         self.report_violations(found);
         self.findings.ready.judge(&observed);
         let ready = observed.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
-        self.has_converged =
-            self.has_converged || ready.is_some_and(|it| observed.check_converged(it).is_ok());
+        if ready.is_some_and(|it| observed.check_converged(it).is_ok()) {
+            self.converged_at = Some(observed.at);
+        }
         self.last = Some(observed);
         if self.status_at_violation.is_none() && !self.checks.monitor.violations().is_empty() {
-            self.status_at_violation = Some(status_summary(self.user, self.last.as_ref()).await);
+            self.status_at_violation =
+                Some(status_summary(self.user, self.last.as_ref(), self.converged_at).await);
         }
         match self.checks.monitor.violations().first() {
             Some(first)
@@ -120,7 +122,7 @@ impl ScenarioRun<'_> {
 
     fn emit_snapshot(&mut self, mut snapshot: ClusterSnapshot) {
         self.clients.stats.outages.has_lost_quorum |=
-            self.has_converged && snapshot.margin < Some(0);
+            self.converged_at.is_some() && snapshot.margin < Some(0);
         self.clients.stats.outages.add_snapshot(&snapshot);
         snapshot.write_order = self.user.world.take_operator_write_order();
         self.events.emit(RunEvent::Looked(Box::new(snapshot)));

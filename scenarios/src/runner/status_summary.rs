@@ -15,6 +15,9 @@ use crate::client::{User, WarningEvent};
 /// run fails.
 const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long before a cluster stopped being healthy an event may still be the cause. The close-up chart is as long.
+const CAUSE_LOOKBACK_PERIOD: Duration = Duration::from_secs(120);
+
 const MAX_REPORTED_EVENTS: usize = 3;
 const MAX_REPORTED_CHANGES: usize = 6;
 
@@ -98,19 +101,26 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
     lines.collect()
 }
 
-/// Returns the lines that explain a failure.
-pub(super) async fn status_summary(user: &User, last: Option<&Observation>) -> Vec<String> {
+/// Returns the lines that explain a failure. Leaves out what ended well before `healthy_at`, the last time at which the
+/// cluster had converged.
+pub(super) async fn status_summary(
+    user: &User,
+    last: Option<&Observation>,
+    healthy_at: Option<Duration>,
+) -> Vec<String> {
+    let since = healthy_at.unwrap_or_default().saturating_sub(CAUSE_LOOKBACK_PERIOD);
     let resource = last.and_then(|observed| observed.resource.as_ref());
     let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
     let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
     let stuck = last.into_iter().flat_map(describe_stuck_members);
     let mut summary: Vec<String> = stuck.chain(conditions).collect();
     summary.extend(last_container_exits(user, last).await);
-    summary.extend(latest_operator_changes(user));
-    let warnings = warning_events(user).await;
+    summary.extend(latest_operator_changes(user, since));
+    let mut warnings = warning_events(user).await;
+    warnings.retain(|it| it.at >= since || it.is_pod_pending);
     let is_new = |event: &&WarningEvent| !summary.iter().any(|it| it.contains(&event.message));
     let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
-    let new = new.into_iter().rev().map(|WarningEvent { at, about, message }| {
+    let new = new.into_iter().rev().map(|WarningEvent { at, about, message, .. }| {
         format!("warning: {about}: {message} (last at {} s)", at.as_secs())
     });
     summary.extend(new);
@@ -141,8 +151,9 @@ async fn last_container_exits(user: &User, last: Option<&Observation>) -> Vec<St
     exits.collect()
 }
 
-fn latest_operator_changes(user: &User) -> impl Iterator<Item = String> {
-    let changes = user.world.latest_operator_changes();
+fn latest_operator_changes(user: &User, since: Duration) -> impl Iterator<Item = String> {
+    let mut changes = user.world.latest_operator_changes();
+    changes.retain(|(at, _)| *at >= since);
     let skipped = changes.len().saturating_sub(MAX_REPORTED_CHANGES);
     let latest = changes.into_iter().skip(skipped);
     latest.map(|(at, what)| format!("operator, at {:.2} s: {what}", at.as_secs_f64()))

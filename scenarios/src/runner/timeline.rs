@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chaos::{
     Observation,
     destructive_call::DestructiveCallEffect,
-    observation::{ListedMember, ObservedCluster, ObservedPod},
+    observation::{ListedMember, ObservedBackup, ObservedCluster, ObservedPod},
 };
 
 use super::status_summary;
@@ -24,6 +24,7 @@ pub(super) fn describe_observation_changes(
     describe_member_removals(before, now, &mut lines);
     describe_membership_changes(before, now, &mut lines);
     describe_leader_change(before, now, &mut lines);
+    describe_backup_changes(&before.backups, &now.backups, &mut lines);
     describe_etcd_cluster_changes(before.resource.as_ref(), now.resource.as_ref(), &mut lines);
     lines
 }
@@ -46,11 +47,35 @@ fn describe_etcd_cluster_changes(
             let before_that = before.map_or(&[][..], |before| &before.conditions);
             let news = status_summary::changed_conditions(before_that, &now.conditions);
             lines.extend(news.into_iter().map(|what| (Status, format!("status: {what}"))));
+            let has_moved = before.is_none_or(|it| it.restore_phase != now.restore_phase);
+            lines.extend(now.restore_phase.filter(|_| has_moved).map(|phase| {
+                let revision = now.restored_revision.map(|it| format!(", at revision {it}"));
+                (Other, format!("restore: {phase:?}{}", revision.unwrap_or_default()))
+            }));
             if now.deleting && before.is_none_or(|before| !before.deleting) {
                 lines.push((Other, "the EtcdCluster is being deleted".to_owned()));
             }
         }
         (None, None) => {}
+    }
+}
+
+fn describe_backup_changes(
+    before: &[ObservedBackup],
+    now: &[ObservedBackup],
+    lines: &mut Messages,
+) {
+    let state = |backup: &ObservedBackup| match &backup.content {
+        Some(content) => format!("is complete, at revision {}", content.revision),
+        None if backup.has_failed => "has failed".to_owned(),
+        None => "is requested".to_owned(),
+    };
+    for backup in now {
+        let known = before.iter().find(|it| it.uid == backup.uid);
+        let has_ended = |it: &ObservedBackup| it.has_failed || it.content.is_some();
+        if known.map(has_ended) != Some(has_ended(backup)) {
+            lines.push((Other, format!("backup {} {}", backup.name, state(backup))));
+        }
     }
 }
 

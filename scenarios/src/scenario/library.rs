@@ -98,6 +98,13 @@ pub fn find(name_or_path: &str) -> Result<NamedScenario, LoadError> {
     Err(unknown_scenario_error(name_or_path))
 }
 
+/// Reads the text that [`find`] has parsed again. Returns `None` for a pipe, which can be read only once.
+pub(super) fn reread(name_or_path: &str) -> Option<String> {
+    let path = Some(Path::new(name_or_path)).filter(|it| it.is_file());
+    let built_in = built_in_scenario_text(name_or_path).map(str::to_owned);
+    built_in.or_else(|| read_scenario_file(path?).ok())
+}
+
 /// Reads a scenario file. Fails if it is larger than `MAX_SCENARIO_FILE_BYTES`.
 fn read_scenario_file(path: &Path) -> Result<String, TextFileReadError> {
     let mut bytes = Vec::new();

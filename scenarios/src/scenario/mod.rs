@@ -28,6 +28,7 @@ pub mod run_options;
 pub(crate) mod schedule;
 pub mod sentence;
 pub mod slot;
+pub(crate) mod source_lines;
 pub mod state;
 mod suggestions;
 mod syntax_error;

@@ -24,6 +24,7 @@ mod simulated;
 mod simulated_pods;
 #[cfg(target_os = "linux")]
 mod third_party;
+mod trace;
 
 use std::{fmt::Display, path::Path, process::ExitCode, sync::Arc};
 

@@ -37,7 +37,9 @@ use simulator::{
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{node_power::NodeFaults, simulated_pods::PodBackend, world_setup_error};
+use super::{
+    node_power::NodeFaults, simulated_pods::PodBackend, trace::DetailedTrace, world_setup_error,
+};
 use crate::{
     client::User,
     report::{
@@ -78,22 +80,23 @@ pub(crate) async fn run(
     if let Some(placing) = super::first_nodes::place_members(world, &request.scenario) {
         tasks.spawn(placing);
     }
+    let (trace, _log) = request.keep_trace.then(|| DetailedTrace::start(world)).unzip();
+    let start_operator = async |interceptor: Arc<dyn OutgoingCallInterceptor>| {
+        let traced = trace.as_ref().map(|it| it.intercept(Arc::clone(&interceptor)));
+        start_operator(traced.unwrap_or(interceptor)).await
+    };
     let simulated = SimulatedWorld::start(world.clone(), pods, start_operator, request).await?;
     let recorder = Arc::clone(&simulated.recorder);
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
-    let mut outcome = runner::run_requested_scenario(&user, request, events).await;
+    let mut emit = |event| {
+        trace.iter().for_each(|it| it.record_event(&event));
+        events(event);
+    };
+    let mut outcome = runner::run_requested_scenario(&user, request, &mut emit).await;
     outcome.etcd_errors = recorder.etcd_errors();
-    let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
+    let trace = trace.as_ref().map(DetailedTrace::to_lines).unwrap_or_default();
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace, effort: None })
-}
-
-fn format_trace(world: &Kubernetes) -> Vec<String> {
-    let lines = world.trace().lines_since(0);
-    let texts = lines.iter().map(|line| {
-        format!("{} {:>12.6} {} {}", line.ordinal, line.at.as_secs_f64(), line.who, line.what)
-    });
-    texts.collect()
 }
 
 /// The environment of one scenario run: simulated Kubernetes, the operator under test, and the test's own API client.

@@ -10,6 +10,7 @@ mod hosts;
 mod kubeconfig;
 mod member;
 mod playground;
+mod snapshot;
 mod tls;
 
 use std::{
@@ -30,6 +31,7 @@ pub use self::{
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
     playground::{PlaygroundOptions, run_playground_until_stopped},
+    snapshot::serve_snapshot,
 };
 
 use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile, tls::GeneratedCertificates};

@@ -16,11 +16,12 @@ use crate::{
     clock::Clock,
     determinism::run_with_fixed_entropy,
     kubernetes::{
-        api::{self, ApiError, ApiServer},
-        control_plane::ControlPlane,
+        api::{self, ApiError, ApiServer, LogRequest, resource::PODS},
+        control_plane::{ControlPlane, container_log_callback},
         controllers::cert_manager::{self, PemKeyPair},
         dns::ClusterDns,
         kubelet::NodePowerState,
+        object::Meta,
         proxy::{Proxy, Route},
         runtime::ContainerRuntime,
     },
@@ -118,6 +119,22 @@ impl World {
         Ok((host, server))
     }
 
+    /// Returns a copy of the API server that also has the current log of each container.
+    #[must_use]
+    pub fn snapshot_with_logs(&self) -> ApiServer {
+        let mut snapshot = self.with_api_server_state(|api| api.snapshot());
+        let read_log =
+            container_log_callback(Arc::clone(&self.inner.plane), Arc::clone(&self.inner.runtime));
+        let pods = snapshot.list(&PODS, None);
+        let requests = pods.iter().flat_map(|it| log_requests(it));
+        let logs: Vec<_> = requests.map(|it| (read_log(&it), it)).collect();
+        snapshot.set_log_source(Box::new(move |request| {
+            let found = logs.iter().find(|(_, it)| it == request);
+            found.map_or_else(|| Ok(Vec::new()), |(log, _)| log.clone())
+        }));
+        snapshot
+    }
+
     /// Pauses or resumes the controllers and kubelets. Running containers are not affected.
     pub fn set_control_plane_frozen(&self, frozen: bool) {
         self.inner.frozen.send_replace(frozen);
@@ -201,6 +218,19 @@ impl World {
         // Wake the driver: the change may have made work due before its next timer.
         self.inner.wake.notify_one();
     }
+}
+
+/// Returns the requests for the current and the previous log of each container of `pod`.
+fn log_requests(pod: &Value) -> impl Iterator<Item = LogRequest> {
+    let containers = pod.items("/spec/initContainers").iter().chain(pod.items("/spec/containers"));
+    containers.flat_map(move |container| {
+        [false, true].map(|previous| LogRequest {
+            namespace: pod.namespace().to_owned(),
+            pod: pod.name().to_owned(),
+            container: container.text("/name").to_owned(),
+            previous,
+        })
+    })
 }
 
 /// Returns the operator's CRDs. Also warms up the CEL parser, to keep simulations deterministic.

@@ -222,7 +222,14 @@ mod tests {
         content: Option<ObservedBackupMetadata>,
     ) -> Option<ObservedBackup> {
         let (name, uid) = ("b".to_owned(), uid.to_owned());
-        Some(ObservedBackup { name, uid, of_cluster, has_cluster_id: true, content })
+        Some(ObservedBackup {
+            name,
+            uid,
+            of_cluster,
+            has_cluster_id: true,
+            has_failed: false,
+            content,
+        })
     }
 
     #[test]

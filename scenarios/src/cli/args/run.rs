@@ -78,7 +78,7 @@ pub struct RunArgs {
     /// Also write a JUnit report to this file.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub junit: Option<PathBuf>,
-    /// Write a trace of every request and state change to this file. With several runs, the file holds the trace of the
+    /// Write a trace of every call, log line and change of an object to this file. With several runs, the file holds the trace of the
     /// first failed run, or of the last run if none failed.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub trace: Option<PathBuf>,

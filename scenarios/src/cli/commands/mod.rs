@@ -12,6 +12,7 @@ mod compare;
 mod compare_worlds;
 mod determinism;
 mod fuzz;
+mod inspect;
 mod interruption;
 mod jobs;
 mod list;

@@ -9,7 +9,7 @@ use chaos::text;
 use clap::Parser;
 use serde_json::Value;
 
-use super::{CommandError, CommandResult, bad_input_error, run};
+use super::{CommandError, CommandResult, bad_input_error, inspect, run};
 use crate::{
     cli::{Cli, Command, ReplayArgs, output::markup},
     report::{Verdict, reproduce},
@@ -26,7 +26,14 @@ struct RecordedRun {
 pub(super) fn replay(options: &ReplayArgs) -> CommandResult<Verdict> {
     let recorded = find_recorded_run(&options.what)?;
     let mut run_options = parse_run_command(&recorded.line)?;
+    if let Some((until, kubeconfig)) = options.until.zip(options.kubeconfig.as_deref()) {
+        println!("{}", recorded.line);
+        return inspect::serve_run_at(&run_options, until, kubeconfig).map(|()| Verdict::Pass);
+    }
     run_options.json |= options.json;
+    if options.trace.is_some() {
+        run_options.trace.clone_from(&options.trace);
+    }
     if options.html.is_some() {
         run_options.html.clone_from(&options.html);
     }

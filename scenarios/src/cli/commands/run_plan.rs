@@ -60,7 +60,8 @@ pub(super) fn apply_manifest(
     let fitted: Vec<NamedScenario> = entries.into_iter().filter_map(fit).collect();
     if fitted.is_empty() {
         return Err(bad_input_error(
-            "every scenario contradicts the manifest. Write your own, or use `scenarios assess`",
+            "every scenario contradicts the manifest. Edit the lines named above, or use \
+             `scenarios assess`",
         ));
     }
     Ok(fitted)

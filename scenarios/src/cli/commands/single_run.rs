@@ -16,12 +16,12 @@ use super::{
 use crate::{
     cli::{RunArgs, output::RunReporter},
     report::{
-        Report, RunParameters,
+        Report, RunParameters, Verdict,
         panic::catch_panic,
         reproduce,
         run::{RunBehavior, RunEvent, RunRequest},
     },
-    scenario::Scenario,
+    scenario::{Scenario, actions::data::FILL_DATABASE, source_lines::SourceLines},
 };
 
 pub(super) struct FinishedRun {
@@ -74,8 +74,26 @@ pub(super) fn run_once(
     behavior.record_outcome(&scenario, &ran.outcome);
     let trace = std::mem::take(&mut ran.trace);
     let histories = std::mem::take(&mut ran.outcome.histories);
+    if ran.outcome.has_full_database && ran.outcome.verdict != Verdict::Pass {
+        ran.outcome.said.splice(..0, explain_full_database(&entry.name, &scenario));
+    }
     let report = recording.build_report(subject, ran, wall);
     Ok(FinishedRun { report, scenario, recording, trace, histories, behavior })
+}
+
+/// Names the lines that have filled the database, if the scenario has any.
+fn explain_full_database(name: &str, scenario: &Scenario) -> Option<String> {
+    scenario.instructions().find_map(|it| it.action_of(&FILL_DATABASE))?;
+    let why = "`fill the database` has reached etcd's quota, so etcd rejects every write. Fill \
+        less, or raise the quota and the volumes, as in `the spec has {storage: {size: 20Gi}, \
+        options: {quotaBackendBytes: 8589934592}}`";
+    let lines = SourceLines::of_scenario(name);
+    Some(
+        lines.locate(
+            |it| it.user_action().is_some_and(|it| it.matches_definition(&FILL_DATABASE)),
+            why,
+        ),
+    )
 }
 
 fn build_run_parameters(

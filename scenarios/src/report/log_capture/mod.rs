@@ -1,8 +1,9 @@
-//! Captures errors and reconcile plans from the operator's log.
+//! Captures errors and reconcile plans from the operator's log, and all its lines for a detailed trace.
 //!
 //! Each thread has its own records, because a simulation runs on one thread. Nothing is captured from an operator that
 //! runs in another process.
 
+mod lines;
 mod plans;
 
 use std::{cell::RefCell, fmt};
@@ -19,8 +20,8 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-pub(crate) use self::plans::take_logged_plans;
 pub use self::plans::{LoggedPlannerDecision, LoggedReconcilePlans};
+pub(crate) use self::{lines::LogForwarding, plans::take_logged_plans};
 
 /// The name under which a violation is reported when the operator logs an error.
 pub(crate) const NO_ERROR_LOGGED_INVARIANT: &str = "the operator reports no bug of its own";
@@ -41,8 +42,8 @@ pub(crate) fn captured_errors() -> Vec<String> {
     CAPTURED_ERRORS.with_borrow(Clone::clone)
 }
 
-/// Returns a `tracing` layer that captures the operator's errors and reconcile plans. All other log events are filtered
-/// out before they are formatted.
+/// Returns a `tracing` layer that captures the operator's errors and reconcile plans. Unless the run keeps a trace, all
+/// other log events are filtered out before they are formatted.
 #[must_use]
 pub fn error_and_plan_capture_layer<S>() -> impl Layer<S>
 where
@@ -58,14 +59,24 @@ fn is_captured(metadata: &Metadata<'_>) -> bool {
         && (*metadata.level() == Level::ERROR || plans::is_plan_log_event(metadata))
 }
 
+fn belongs_in_trace(metadata: &Metadata<'_>) -> bool {
+    metadata.is_event()
+        && metadata.target().starts_with("operator")
+        && *metadata.level() <= Level::DEBUG
+}
+
 impl<S> Filter<S> for ErrorAndPlanLogFilter {
     fn enabled(&self, metadata: &Metadata<'_>, _: &Context<'_, S>) -> bool {
-        is_captured(metadata)
+        is_captured(metadata) || belongs_in_trace(metadata) && lines::is_forwarding()
     }
 
     /// Decides once per log statement whether to capture it, so that libraries' debug logging costs almost nothing.
     fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if is_captured(metadata) { Interest::always() } else { Interest::never() }
+        match (is_captured(metadata), belongs_in_trace(metadata)) {
+            (true, _) => Interest::always(),
+            (false, true) => Interest::sometimes(),
+            (false, false) => Interest::never(),
+        }
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -75,6 +86,14 @@ impl<S> Filter<S> for ErrorAndPlanLogFilter {
 
 impl<S: Subscriber> Layer<S> for OperatorLogCaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        lines::forward(|| {
+            let mut text = LogEventText(format!("{} ", event.metadata().level()));
+            event.record(&mut text);
+            text.0.trim_end().to_owned()
+        });
+        if !is_captured(event.metadata()) {
+            return;
+        }
         if *event.metadata().level() != Level::ERROR {
             return plans::buffer_logged_reconcile_plan(event);
         }

@@ -47,6 +47,8 @@ pub struct RunOutcome {
     pub untested: Vec<UntestedFault>,
     /// Whether an unscripted run skipped one of its final expectations.
     pub has_skipped_check: bool,
+    /// Whether etcd rejected writes at the end, because its database had reached the quota.
+    pub has_full_database: bool,
     /// The names of the checks that could not detect a violation in this run's environment.
     pub inactive_checks: Vec<String>,
     /// The header lines that only tune timing, and that the environment did not apply.
@@ -89,6 +91,7 @@ impl RunOutcomeWithTrace {
             object_counts: BTreeMap::new(),
             untested: Vec::new(),
             has_skipped_check: false,
+            has_full_database: false,
             inactive_checks: Vec::new(),
             ignored_lines: Vec::new(),
             etcd_errors: BTreeSet::new(),

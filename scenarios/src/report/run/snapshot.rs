@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{Observation, observation::Condition, world::ApiAndEtcdCallCounts};
+use operator::api::RestorePhase;
 
 use crate::report::log_capture::{LoggedReconcilePlans, take_logged_plans};
 
@@ -19,6 +20,10 @@ pub struct ClusterSnapshot {
     /// Number of ready members according to the status.
     pub ready: u32,
     pub conditions: Vec<Condition>,
+    /// The names of the EtcdBackups that have not ended.
+    pub running_backups: Vec<String>,
+    /// Whether a restore is replacing the data, or putting the previous data back.
+    pub is_restoring: bool,
     /// How often the operator made each mutating API call, such as `MemberAdd`, since the previous snapshot.
     pub writes: BTreeMap<String, u64>,
     /// The calls in `writes`, in the order of their first occurrence. Empty if calls are not recorded.
@@ -60,6 +65,8 @@ impl ClusterSnapshot {
             answer as i64 - (voters.len() as i64 / 2 + 1)
         });
         let calls = observed.destructive_calls.iter();
+        let running = observed.backups.iter().filter(|it| it.content.is_none() && !it.has_failed);
+        let phase = resource.and_then(|it| it.restore_phase);
         Self {
             at: observed.at,
             pods: raft_roles_by_pod_name(observed),
@@ -67,6 +74,8 @@ impl ClusterSnapshot {
             wanted: resource.map_or(0, |it| it.wanted),
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
+            running_backups: running.map(|it| it.name.clone()).collect(),
+            is_restoring: matches!(phase, Some(RestorePhase::Restoring | RestorePhase::Reverting)),
             writes: new_calls.map(ApiAndEtcdCallCounts::writes_by_kind).unwrap_or_default(),
             write_order: Vec::new(),
             plans: take_logged_plans(),

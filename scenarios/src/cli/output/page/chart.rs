@@ -1,7 +1,7 @@
 //! Lays out the timeline chart of a run.
 //!
 //! The lanes share one time axis. From top to bottom: steps, user actions, client writes, pod roles, quorum margin, ready members,
-//! status conditions, faults and operator writes. Violations and the run's failure are lines across all lanes.
+//! status conditions, backups, restores, faults and operator writes. Violations and the run's failure are lines across all lanes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +34,7 @@ const NO_QUORUM_FILL: &str = "#c0262d";
 const UNKNOWN_FILL: &str = "#c7ccd4";
 const HEALTHY_FILL: &str = "#d3ead9";
 const UNHEALTHY_FILL: &str = "#f5c6a8";
+const ACTIVITY_FILL: &str = "#7dd3c8";
 const FAULT_FILL: &str = "#fcd9a5";
 
 #[derive(Clone, Copy)]
@@ -65,6 +66,9 @@ pub(super) fn render_chart(report: &Report, log: &RunLog, view: ChartView) -> St
     drawing.draw_quorum_margin();
     drawing.draw_ready_members();
     drawing.draw_conditions();
+    drawing.draw_activity("backups", |it| it.running_backups.join(", "));
+    drawing
+        .draw_activity("restore", |it| if it.is_restoring { "restoring" } else { "" }.to_owned());
     drawing.draw_faults();
     drawing.draw_operator_writes();
     let bottom = drawing.y;
@@ -244,6 +248,24 @@ impl ChartBuilder<'_> {
             self.y += 15.0;
         }
         self.y += if has_any { LANE_GAP } else { 0.0 };
+    }
+
+    /// Draws a bar for each period in which `label` is not empty. Without one, the lane is left out.
+    fn draw_activity(&mut self, lane: &str, label: fn(&ClusterSnapshot) -> String) {
+        let mut spans = self.time_spans_of_equal_value(label);
+        spans.retain(|(.., label)| !label.is_empty());
+        for (from, to, label) in &spans {
+            let (x, width) = (self.canvas.time_to_x(*from), self.span_width(*from, *to));
+            let hint = format!("{label}, {}", format_time_range(*from, *to));
+            self.canvas.draw_rect((x, self.y), (width, 14.0), ACTIVITY_FILL, &hint);
+            if width > text_width(label) {
+                self.canvas.draw_text((x + 3.0, self.y + 11.0), label, "fill=\"#134e4a\"");
+            }
+        }
+        if !spans.is_empty() {
+            self.canvas.draw_lane_name(self.y + 11.0, lane);
+            self.y += LANE_HEIGHT;
+        }
     }
 
     fn draw_faults(&mut self) {
