@@ -1,35 +1,30 @@
-//! CEL expressions over Kubernetes objects, for adapters and for a scenario's own invariants. They use the CEL dialect
-//! of CRD validation.
+//! CEL expressions over Kubernetes objects, for adapters and for a scenario's own invariants. They use the evaluator
+//! and the cost limit of CRD validation.
 //!
 //! If an expression fails to evaluate, the operator is assumed not to have reported the value yet. Each expression
 //! remembers its last result, to help with debugging the adapter file that defines it.
 
-use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use kube_cel::{
-    KubeCelExt,
-    cel::{Context, ExecutionError, Program, Value as Cel},
-};
+use kube_cel::cel::{ExecutionError, Value as Cel};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
+use simulator::kubernetes::cel::{CelEvaluationError, CelProgram};
 
 /// The maximum length of a CEL expression, in bytes.
 const MAX_EXPRESSION_LENGTH: usize = 500;
 
-/// The parser is recursive, so deeper brackets could overflow its stack.
-const MAX_BRACKET_DEPTH: usize = 24;
-
-/// Each nested loop multiplies the work, and the interpreter has no cost limit.
+/// Each nested loop multiplies the work, and a run evaluates an expression at every observation.
 const MAX_LOOP_DEPTH: usize = 4;
 const LOOP_MACROS: [&str; 6] = ["all", "exists", "exists_one", "existsOne", "map", "filter"];
-
-static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
 
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Expression {
-    program: Program,
+    program: CelProgram,
+    /// Once set, the expression is not evaluated again, because each attempt would take as long.
+    is_too_costly: AtomicBool,
     summary: Mutex<ExpressionEvaluationSummary>,
 }
 
@@ -51,8 +46,8 @@ impl TryFrom<String> for Expression {
             return Err(format!("an expression may be at most {MAX_EXPRESSION_LENGTH} bytes long"));
         }
         check_nesting(&text)?;
-        let program = Program::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
-        Ok(Self { program, summary: Mutex::default() })
+        let program = CelProgram::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
+        Ok(Self { program, is_too_costly: AtomicBool::new(false), summary: Mutex::default() })
     }
 }
 
@@ -65,10 +60,9 @@ fn check_nesting(text: &str) -> Result<(), String> {
             is_loop.pop();
         }
         let loops = is_loop.iter().filter(|it| **it).count();
-        if is_loop.len() > MAX_BRACKET_DEPTH || loops > MAX_LOOP_DEPTH {
+        if loops > MAX_LOOP_DEPTH {
             return Err(format!(
-                "an expression may nest at most {MAX_BRACKET_DEPTH} brackets, and {MAX_LOOP_DEPTH} \
-                 macros such as `all`"
+                "an expression may nest at most {MAX_LOOP_DEPTH} macros such as `all`"
             ));
         }
     }
@@ -106,21 +100,25 @@ impl Expression {
     /// Evaluates the expression, and returns the variable or function that it failed to find, if any.
     pub fn find_undeclared_name(&self, variables: &[(&str, &Value)]) -> Option<String> {
         match self.execute(variables) {
-            Err(ExecutionError::UndeclaredReference(name)) => Some(name.to_string()),
+            Err(CelEvaluationError::Failed(ExecutionError::UndeclaredReference(name))) => {
+                Some(name.to_string())
+            }
             _ => None,
         }
     }
 
-    fn execute(&self, variables: &[(&str, &Value)]) -> Result<Cel, ExecutionError> {
-        let mut context = CEL_CONTEXT.new_inner_scope();
-        for (name, value) in variables {
-            context.add_variable_from_value(*name, json_to_cel(value));
+    fn execute(&self, variables: &[(&str, &Value)]) -> Result<Cel, CelEvaluationError> {
+        if self.is_too_costly.load(Relaxed) {
+            return Err(CelEvaluationError::TooCostly);
         }
-        self.program.execute(&context)
+        let result =
+            self.program.evaluate(variables.iter().map(|(name, it)| (*name, json_to_cel(it))));
+        self.is_too_costly.store(matches!(result, Err(CelEvaluationError::TooCostly)), Relaxed);
+        result
     }
 
     pub(super) fn references_variable(&self, variable: &str) -> bool {
-        self.program.references().has_variable(variable)
+        self.program.uses_variable(variable)
     }
 
     /// Evaluates the expression with these variables. [`Self::evaluation_summary`] says why the result is `None`.
@@ -181,6 +179,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_expression_has_the_meaning_and_the_cost_limit_of_a_crd_rule() {
+        let compile = |text: &str| Expression::try_from(text.to_owned()).unwrap();
+        assert_eq!(compile("!!object.on").eval_bool(&json!({"on": true})), Some(true));
+        let huge = compile("lists.range(2000000000).size()");
+        assert_eq!(huge.eval_int(&json!({})), None);
+        assert!(huge.evaluation_summary().last.unwrap().unwrap_err().contains("cost limit"));
+    }
 
     #[test]
     fn a_missing_field_yields_none_and_keeps_the_error() {

@@ -6,11 +6,13 @@
 //! This crate does not depend on etcd; kubelets start containers through [`runtime`].
 
 pub mod api;
+pub mod cel;
 mod cluster;
 pub mod control_plane;
 pub mod controllers;
 pub mod dns;
 pub mod firewall;
+mod go_regex;
 pub mod kubelet;
 pub mod object;
 pub mod proxy;

@@ -25,6 +25,12 @@ const HONEST: Liar = Liar { bug: "nothing", case: "life", asks: |_| {}, tells: |
 
 const LIARS: &[Liar] = &[
     Liar {
+        bug: "patterns: a letter with an accent is a word character",
+        case: "patterns",
+        asks: |ask| ask.body = String::from_utf8_lossy(&ask.body).replace('é', "e").into_bytes(),
+        ..HONEST
+    },
+    Liar {
         bug: "writes: a stale resourceVersion is not noticed",
         case: "life",
         asks: |ask| {

@@ -1,6 +1,7 @@
 //! Tests of `Cluster`, its faults and `RestartCheck`, through their public API.
 #![expect(clippy::unwrap_used, reason = "a failed step of a test's fixture fails the test")]
 
+mod cel;
 mod faults;
 mod fixtures;
 mod guide;

@@ -5,13 +5,9 @@
 //! unless the rule sets `optionalOldSelf`.
 
 mod cel_value;
-mod compile;
 mod condition;
-mod conversions;
 mod evaluation;
 mod fields;
-mod library;
-mod program;
 mod rule;
 
 use std::cell::OnceCell;

@@ -2,12 +2,12 @@
 //!
 //! Invariants: all patterns and CEL rules are compiled, including those of nested schemas.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use regex::Regex;
 use serde_json::Value;
 
 use super::{field_error::FieldPath, formats::StringFormat, rules::Rule};
+use crate::go_regex::GoRegex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JsonType {
@@ -94,7 +94,7 @@ pub(super) struct ValueConstraints {
     pub(super) multiple_of: Option<f64>,
     pub(super) max_length: Option<u64>,
     pub(super) min_length: Option<u64>,
-    pub(super) pattern: Option<Regex>,
+    pub(super) pattern: Option<Arc<GoRegex>>,
     pub(super) format: Option<StringFormat>,
     pub(super) max_items: Option<u64>,
     pub(super) min_items: Option<u64>,

@@ -1,13 +1,17 @@
 //! Parses the schema keywords that contain no nested schema, such as `type`, `pattern` and `maximum`.
 
-use regex::Regex;
+use std::sync::Arc;
+
 use serde_json::{Map, Value};
 
 use super::{SchemaPath, SchemaResult};
-use crate::schema::structural::{
-    formats,
-    rules::Rule,
-    schema::{JsonType, ListType, NumericBound, ValueConstraints},
+use crate::{
+    go_regex::GoRegex,
+    schema::structural::{
+        formats,
+        rules::Rule,
+        schema::{JsonType, ListType, NumericBound, ValueConstraints},
+    },
 };
 
 pub(super) struct KeywordReader<'a> {
@@ -96,9 +100,9 @@ impl KeywordReader<'_> {
         })
     }
 
-    fn parse_pattern(&self) -> SchemaResult<Option<Regex>> {
+    fn parse_pattern(&self) -> SchemaResult<Option<Arc<GoRegex>>> {
         let Some(pattern) = self.get_str("pattern") else { return Ok(None) };
-        Regex::new(pattern).map(Some).map_err(|error| {
+        GoRegex::compile(pattern).map(Some).map_err(|error| {
             let detail = format!("must be a valid regular expression, but isn't: {error}");
             self.path.child_field("pattern").invalid_value_error(pattern, detail)
         })

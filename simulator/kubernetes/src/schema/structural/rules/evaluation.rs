@@ -10,14 +10,15 @@ use serde_json::Value;
 
 use super::{
     cel_value, fields,
-    library::CEL_FUNCTIONS_CONTEXT,
-    program::CelEvaluationError,
     rule::{Rule, format_rule},
 };
-use crate::schema::structural::{
-    field_error::{ErrorKind, FieldError, FieldPath},
-    parse::{SchemaPath, SchemaResult},
-    schema::Schema,
+use crate::{
+    cel::{CEL_FUNCTIONS_CONTEXT, CelEvaluationError},
+    schema::structural::{
+        field_error::{ErrorKind, FieldError, FieldPath},
+        parse::{SchemaPath, SchemaResult},
+        schema::Schema,
+    },
 };
 
 /// Kubernetes' limit on the cost of all rules for one object.
@@ -78,7 +79,7 @@ impl Rule {
         let invalid = |detail| FieldError::new(input.path, ErrorKind::Invalid, kind, detail);
         let name = if self.message.is_empty() { &self.rule } else { &self.message };
         let context = self.bind_self_and_old_self(input);
-        let error = match self.program.evaluate(&context, &mut results.cost) {
+        let error = match self.program.evaluate_in_scope(&context, &mut results.cost) {
             Err(error @ CelEvaluationError::TooCostly) => {
                 results.cost = u32::MAX;
                 invalid(format!(
@@ -117,7 +118,7 @@ impl Rule {
 
     fn failure_message(&self, context: &Context<'_>, cost: &mut u32) -> String {
         let computed = self.message_expression.as_ref().and_then(|expression| {
-            let Ok(CelValue::String(text)) = expression.evaluate(context, cost) else {
+            let Ok(CelValue::String(text)) = expression.evaluate_in_scope(context, cost) else {
                 return None;
             };
             let text = text.trim();

@@ -2,13 +2,12 @@
 
 use serde_json::Value;
 
-use super::{
-    compile::compile,
-    program::{CelCompileError, CelProgram},
-};
-use crate::schema::structural::{
-    field_error::ErrorKind,
-    parse::{SchemaPath, SchemaResult},
+use crate::{
+    cel::{CelCompileError, CelProgram},
+    schema::structural::{
+        field_error::ErrorKind,
+        parse::{SchemaPath, SchemaResult},
+    },
 };
 
 #[derive(Debug)]
@@ -49,7 +48,7 @@ impl Rule {
             kind: parse_reason(text("reason"), path)?,
             field_path: field_path_for_errors(text("fieldPath")),
             optional_old_self: rule.get("optionalOldSelf") == Some(&Value::Bool(true)),
-            uses_old_self: program.parsed.references().has_variable("oldSelf"),
+            uses_old_self: program.uses_variable("oldSelf"),
             program,
             source: rule.clone(),
         })
@@ -57,7 +56,7 @@ impl Rule {
 }
 
 fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<CelProgram> {
-    compile(source).map_err(|error| match error {
+    CelProgram::compile(source).map_err(|error| match error {
         CelCompileError::NotModelled(what) => path.not_modelled_error(what),
         CelCompileError::Invalid(_) => {
             path.invalid_unquoted_value_error(format_rule(rule), error.to_string())

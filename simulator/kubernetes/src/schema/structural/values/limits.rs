@@ -44,8 +44,11 @@ impl ValueConstraints {
             return Some(invalid_value_error(path, text, &format!("be at least {min} chars long")));
         }
         let pattern = self.pattern.as_ref()?;
-        (!pattern.is_match(text))
-            .then(|| invalid_value_error(path, text, &format!("match '{pattern}'")))
+        match pattern.matcher_for(text).map(|it| it.is_match(text)) {
+            Ok(true) => None,
+            Ok(false) => Some(invalid_value_error(path, text, &format!("match '{pattern}'"))),
+            Err(why) => Some(FieldError::new(path, ErrorKind::Invalid, text, why.to_string())),
+        }
     }
 
     pub(super) fn check_number(

@@ -6,14 +6,16 @@ use std::sync::LazyLock;
 use kube_cel::{KubeCelExt, cel::Context};
 use simulator_net::determinism::run_with_fixed_entropy;
 
-use super::conversions;
+use super::{conversions, cost, patterns};
 
 /// The CEL context that holds all supported functions. All rules share this one instance, because building a context
 /// takes longer than evaluating a typical rule.
-pub(super) static CEL_FUNCTIONS_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
+pub(crate) static CEL_FUNCTIONS_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
     run_with_fixed_entropy(|| {
         let mut context = Context::default().with_all();
         conversions::register_types_and_conversions(&mut context);
+        patterns::register_pattern_functions(&mut context);
+        cost::register_metering_functions(&mut context);
         context
     })
 });

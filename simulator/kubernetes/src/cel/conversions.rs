@@ -9,8 +9,9 @@ use std::{collections::HashMap, sync::Arc};
 
 use kube_cel::cel::{
     Context, ExecutionError, FunctionContext, Value,
+    common::types::{CelBytes, CelList, CelMap, CelString},
     extractors::This,
-    functions::{self, time},
+    functions::time,
     objects::{Key, Map, ValueType},
 };
 
@@ -45,11 +46,20 @@ pub(super) fn register_types_and_conversions(context: &mut Context<'_>) {
         other => Err(conversion_error("timestamp", &other)),
     });
     context.add_function("int", |This(value): This<Value>| to_int(value));
-    // The library counts the bytes of a string, and CEL its code points.
-    context.add_function("size", |call: &FunctionContext, This(value): This<Value>| match value {
-        Value::String(text) => Ok(text.chars().count() as i64),
-        other => functions::size(call, This(other)),
-    });
+    context.add_function("size", size);
+}
+
+/// Counts without copying the argument. The library would count the bytes of a string, and CEL counts its code points.
+fn size(call: &FunctionContext) -> Result<Value, ExecutionError> {
+    let ([argument], None) = (call.args, &call.this) else {
+        return Err(ExecutionError::NoSuchOverload);
+    };
+    let value = Value::resolve_val(argument, call.ptx)?;
+    let size = (value.downcast_ref::<CelString>().map(|it| it.inner().chars().count()))
+        .or_else(|| Some(value.downcast_ref::<CelList>()?.inner().len()))
+        .or_else(|| Some(value.downcast_ref::<CelMap>()?.inner().len()))
+        .or_else(|| Some(value.downcast_ref::<CelBytes>()?.inner().len()));
+    size.map(|it| Value::Int(it as i64)).ok_or(ExecutionError::NoSuchOverload)
 }
 
 fn cel_type_value(name: &str) -> Value {

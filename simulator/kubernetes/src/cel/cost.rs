@@ -1,0 +1,148 @@
+//! Meters the cost of an evaluation, through functions that `rewrite` inserts and that no expression can name.
+//!
+//! The count is lower than Kubernetes' for the same work, but bounds the memory and the loops of an evaluation.
+
+use std::{cell::Cell, sync::Arc};
+
+use kube_cel::cel::{
+    Context, ExecutionError, FunctionContext, ResolveResult, Value,
+    common::{ast::Expr, types::CelList},
+    objects::{Key, OptionalValue},
+};
+
+/// Kubernetes' limit on the cost of one evaluation.
+pub(super) const MAX_EXPRESSION_COST: u32 = 1_000_000;
+/// An iteration costs 1, and so does creating, copying or comparing this many values.
+const VALUES_PER_COST: usize = 4;
+const BYTES_PER_VALUE: usize = 16;
+
+/// `@iterate()` charges one iteration, and returns `true`.
+pub(super) const ITERATE: &str = "@iterate";
+/// `@copy(value)` charges for the size of `value`, and returns it.
+pub(super) const COPY: &str = "@copy";
+/// `@is_in(item, container)` is the operator `in`.
+pub(super) const IS_IN: &str = "@is_in";
+/// `@collect(range, variable, filter, items)` is `map` and `filter`. The library would copy its result in each iteration.
+pub(super) const COLLECT: &str = "@collect";
+/// `@call(call, operands...)` charges for a call before it runs. `call` names the operands by [`operand_name`].
+pub(super) const CALL: &str = "@call";
+
+thread_local! {
+    /// The work of the running evaluation, in values. The library passes no state to a function.
+    static WORK: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Runs `evaluate`, and returns its result and its cost.
+pub(super) fn measure<T>(evaluate: impl FnOnce() -> T) -> (T, u32) {
+    WORK.set(0);
+    let result = evaluate();
+    (result, u32::try_from(WORK.get() / VALUES_PER_COST).unwrap_or(u32::MAX))
+}
+
+pub(super) fn charge_values(count: usize) -> Result<(), ExecutionError> {
+    WORK.set(WORK.get().saturating_add(count));
+    if WORK.get() / VALUES_PER_COST > MAX_EXPRESSION_COST as usize {
+        return Err(ExecutionError::function_error("cost", "limit exceeded"));
+    }
+    Ok(())
+}
+
+pub(super) fn size_of_bytes(length: usize) -> usize {
+    1 + length / BYTES_PER_VALUE
+}
+
+pub(super) fn operand_name(index: usize) -> String {
+    format!("@{index}")
+}
+
+pub(super) fn register_metering_functions(context: &mut Context<'_>) {
+    context.add_function(ITERATE, iterate);
+    context.add_function(COPY, copy);
+    context.add_function(IS_IN, is_in);
+    context.add_function(COLLECT, collect);
+    context.add_function(CALL, metered_call);
+}
+
+fn iterate(_: &FunctionContext) -> ResolveResult {
+    charge_values(VALUES_PER_COST).map(|()| Value::Bool(true))
+}
+
+fn copy(value: Value) -> ResolveResult {
+    charge_values(size(&value)).map(|()| value)
+}
+
+fn is_in(call: &FunctionContext) -> ResolveResult {
+    let [item, container] = call.args else { return Err(ExecutionError::NoSuchOverload) };
+    let item = Value::resolve_val(item, call.ptx)?;
+    let container = Value::resolve_val(container, call.ptx)?;
+    charge_values(container.downcast_ref::<CelList>().map_or(0, |it| it.inner().len()))?;
+    let container = container.as_container().ok_or(ExecutionError::NoSuchOverload)?;
+    container.contains(item.as_ref()).map(Value::Bool)
+}
+
+fn collect(call: &FunctionContext) -> ResolveResult {
+    use ExecutionError::NoSuchOverload;
+    let [range, variable, filter, items] = call.args else { return Err(NoSuchOverload) };
+    let Expr::Ident(variable) = &variable.expr else { return Err(NoSuchOverload) };
+    let range = Value::resolve_val(range, call.ptx)?;
+    let mut range = range.as_iterable().ok_or(NoSuchOverload)?.iter();
+    let (mut scope, mut collected) = (call.ptx.new_inner_scope(), Vec::new());
+    while let Some(item) = range.next() {
+        charge_values(VALUES_PER_COST)?;
+        scope.add_variable_from_value(variable, Value::try_from(item)?);
+        let Value::Bool(is_kept) = scope.resolve(filter)? else { return Err(NoSuchOverload) };
+        if is_kept && let Value::List(items) = scope.resolve(items)? {
+            collected.extend(items.iter().cloned());
+        }
+    }
+    Ok(Value::List(Arc::new(collected)))
+}
+
+fn metered_call(call: &FunctionContext) -> ResolveResult {
+    let [inner, operands @ ..] = call.args else { return Err(ExecutionError::NoSuchOverload) };
+    let Expr::Call(function) = &inner.expr else { return Err(ExecutionError::NoSuchOverload) };
+    let operands: Vec<Value> =
+        operands.iter().map(|it| call.ptx.resolve(it)).collect::<Result<_, _>>()?;
+    charge_values(operands.iter().map(size).sum())?;
+    charge_values(work_beyond_operands(&function.func_name, &operands))?;
+    let mut scope = call.ptx.new_inner_scope();
+    for (index, operand) in operands.into_iter().enumerate() {
+        scope.add_variable_from_value(operand_name(index), operand);
+    }
+    scope.resolve(inner)
+}
+
+/// Predicts the work of a function whose result, or number of comparisons, can be far larger than its operands.
+fn work_beyond_operands(function: &str, operands: &[Value]) -> usize {
+    use Value::{Int, List, String as Text};
+    match (function, operands) {
+        ("range", [Int(length)]) => {
+            usize::try_from(*length).unwrap_or(0).saturating_mul(VALUES_PER_COST)
+        }
+        ("replace", [Text(text), Text(old), Text(new), ..]) => {
+            size_of_bytes(text.matches(old.as_str()).count().saturating_mul(new.len()))
+        }
+        ("split", [Text(text), Text(separator), ..]) => text.matches(separator.as_str()).count(),
+        ("join", [List(items), Text(separator)]) => {
+            size_of_bytes(items.len().saturating_mul(separator.len()))
+        }
+        ("distinct", [List(items)]) => items.len().saturating_mul(items.len()),
+        (_, [List(one), List(other)]) => one.len().saturating_mul(other.len()),
+        _ => 0,
+    }
+}
+
+fn size(value: &Value) -> usize {
+    let key_size = |key: &Key| if let Key::String(it) = key { size_of_bytes(it.len()) } else { 1 };
+    match value {
+        Value::String(text) => size_of_bytes(text.len()),
+        Value::Bytes(bytes) => size_of_bytes(bytes.len()),
+        Value::List(items) => 1 + items.iter().map(size).sum::<usize>(),
+        Value::Map(it) => 1 + it.map.iter().map(|(k, v)| key_size(k) + size(v)).sum::<usize>(),
+        Value::Opaque(_) => {
+            let optional = <&OptionalValue>::try_from(value).ok();
+            optional.and_then(OptionalValue::value).map_or(1, size)
+        }
+        _ => 1,
+    }
+}

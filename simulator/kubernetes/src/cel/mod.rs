@@ -1,0 +1,15 @@
+//! The evaluator of Kubernetes' CEL dialect, for CRD rules, webhook conditions, adapters and scenarios.
+//!
+//! Invariants: an expression that compiles cannot overflow the stack, and its evaluation stops at the cost limit.
+
+mod conversions;
+mod cost;
+mod library;
+mod patterns;
+mod program;
+mod rewrite;
+mod source;
+mod stack;
+
+pub(crate) use library::CEL_FUNCTIONS_CONTEXT;
+pub use program::{CelCompileError, CelEvaluationError, CelProgram};

@@ -1,0 +1,110 @@
+//! Compiles and evaluates one CEL expression.
+
+use kube_cel::cel::{Context, ExecutionError, IdedExpr, Value as CelValue, parser::Parser};
+
+use super::{
+    cost::{self, MAX_EXPRESSION_COST},
+    library::{self, CEL_FUNCTIONS_CONTEXT, UnavailableCelFunction},
+    rewrite::{UndeclaredType, rewrite, tree_depth},
+    source::prepare_source,
+    stack::run_with_stack_for,
+};
+
+/// A compiled CEL expression.
+#[derive(Debug)]
+pub struct CelProgram {
+    pub(crate) parsed: IdedExpr,
+    rewritten: IdedExpr,
+    depth: usize,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum CelCompileError {
+    #[error("compilation failed: {0}")]
+    Invalid(String),
+    #[error("not modelled: {0}")]
+    NotModelled(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum CelEvaluationError {
+    #[error("operation cancelled: actual cost limit exceeded")]
+    TooCostly,
+    #[error("{}", api_server_error_message(.0))]
+    Failed(ExecutionError),
+}
+
+impl CelProgram {
+    /// # Errors
+    /// If `source` is not CEL, is too large, or calls a function that Kubernetes or the simulator lacks.
+    pub fn compile(source: &str) -> Result<Self, CelCompileError> {
+        use CelCompileError::{Invalid, NotModelled};
+        let undeclared = |name: &str| Invalid(format!("undeclared reference to '{name}'"));
+        let (source, depth) =
+            prepare_source(source).map_err(|limit| NotModelled(limit.to_string()))?;
+        let parsed = run_with_stack_for(depth, || {
+            let parser = Parser::default().enable_optional_syntax(true);
+            parser.parse(&source).map_err(|error| Invalid(error.to_string()))
+        })?;
+        let references = parsed.references();
+        let mut called = references.functions();
+        called.sort_unstable();
+        for name in called {
+            library::check_function_supported(name).map_err(|why| match why {
+                UnavailableCelFunction::NotModelled => {
+                    NotModelled(format!("the CEL function {name:?}"))
+                }
+                UnavailableCelFunction::Unknown => undeclared(name),
+            })?;
+        }
+        let mut rewritten = parsed.clone();
+        rewrite(&mut rewritten).map_err(|UndeclaredType(name)| undeclared(&name))?;
+        Ok(Self { parsed, depth: tree_depth(&mut rewritten), rewritten })
+    }
+
+    #[must_use]
+    pub fn uses_variable(&self, name: &str) -> bool {
+        self.parsed.references().has_variable(name)
+    }
+
+    /// # Errors
+    /// If the expression fails, or exceeds Kubernetes' cost limit.
+    pub fn evaluate<'a>(
+        &self,
+        variables: impl IntoIterator<Item = (&'a str, CelValue)>,
+    ) -> Result<CelValue, CelEvaluationError> {
+        let mut context = CEL_FUNCTIONS_CONTEXT.new_inner_scope();
+        for (name, value) in variables {
+            context.add_variable_from_value(name, value);
+        }
+        self.evaluate_in_scope(&context, &mut 0)
+    }
+
+    /// Evaluates the expression in a scope of `CEL_FUNCTIONS_CONTEXT`, and adds its cost to `total_cost`.
+    pub(crate) fn evaluate_in_scope(
+        &self,
+        scope: &Context<'_>,
+        total_cost: &mut u32,
+    ) -> Result<CelValue, CelEvaluationError> {
+        let (result, cost) =
+            run_with_stack_for(self.depth, || cost::measure(|| scope.resolve(&self.rewritten)));
+        *total_cost = total_cost.saturating_add(cost);
+        if cost > MAX_EXPRESSION_COST {
+            return Err(CelEvaluationError::TooCostly);
+        }
+        result.map_err(CelEvaluationError::Failed)
+    }
+}
+
+/// Translates common evaluation errors to the messages of the API server's CEL evaluator.
+fn api_server_error_message(error: &ExecutionError) -> String {
+    use ExecutionError::{DivisionByZero, IndexOutOfBounds, NoSuchKey, Overflow, RemainderByZero};
+    match error {
+        NoSuchKey(key) => format!("no such key: {key}"),
+        IndexOutOfBounds(CelValue::Int(index)) => format!("index out of bounds: {index}"),
+        DivisionByZero(_) => "division by zero".to_owned(),
+        RemainderByZero(_) => "modulus by zero".to_owned(),
+        Overflow(..) => "integer overflow".to_owned(),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,142 @@
+//! Rewrites a syntax tree into operations that the CEL library evaluates correctly, and inserts the metering functions.
+//!
+//! The library has no cost limit, and mishandles fields of optional values.
+
+use std::mem;
+
+use kube_cel::cel::{
+    IdedExpr,
+    common::ast::{CallExpr, ComprehensionExpr, EntryExpr, Expr, LiteralValue, operators},
+};
+
+use super::cost;
+
+/// The functions that read or build whole lists and strings.
+#[rustfmt::skip]
+const METERED_FUNCTIONS: &[&str] = &[
+    "distinct", "flatten", "format", "indexOf", "isSorted", "join", "lastIndexOf", "max", "min",
+    "replace", "reverse", "slice", "sort", "split", "sum",
+];
+/// The namespaces of further such functions, as in `lists.range(3)`.
+const METERED_NAMESPACES: [&str; 3] = ["lists", "sets", "strings"];
+
+/// The name of a message type, which an expression has used although Kubernetes declares none.
+pub(super) struct UndeclaredType(pub(super) String);
+
+pub(super) fn rewrite(node: &mut IdedExpr) -> Result<(), UndeclaredType> {
+    subexpressions(&mut node.expr).into_iter().try_for_each(rewrite)?;
+    match &mut node.expr {
+        Expr::Comprehension(it) => match to_collect_call(it) {
+            Some(collect) => *node = collect,
+            None => {
+                let both =
+                    vec![mem::take(&mut it.loop_cond), call(cost::ITERATE, None, Vec::new())];
+                it.loop_cond = call(operators::LOGICAL_AND, None, both);
+            }
+        },
+        Expr::Call(it) => rewrite_call(it),
+        Expr::Select(it) if !it.test || is_optional(&it.operand) => {
+            let field = Expr::Literal(LiteralValue::String(it.field.as_str().into()));
+            let operands = vec![mem::take(&mut *it.operand), IdedExpr { id: 0, expr: field }];
+            let selected = call(operators::INDEX, None, operands);
+            *node = if it.test { call("hasValue", Some(selected), Vec::new()) } else { selected };
+        }
+        literal @ (Expr::List(_) | Expr::Map(_)) => {
+            subexpressions(literal).into_iter().for_each(meter_copy);
+        }
+        Expr::Struct(it) => return Err(UndeclaredType(it.type_name.clone())),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn rewrite_call(it: &mut CallExpr) {
+    let is_namespaced = it.target.as_ref().is_some_and(
+        |target| matches!(&target.expr, Expr::Ident(name) if METERED_NAMESPACES.contains(&name.as_str())),
+    );
+    match it.func_name.as_str() {
+        operators::OPT_SELECT => operators::OPT_INDEX.clone_into(&mut it.func_name),
+        operators::IN => cost::IS_IN.clone_into(&mut it.func_name),
+        operators::ADD => it.args.iter_mut().for_each(meter_copy),
+        // The library copies the target of a method.
+        "size" => it.args.extend(it.target.take().map(|target| *target)),
+        name if is_namespaced || METERED_FUNCTIONS.contains(&name) => {
+            let target = it.target.as_deref_mut().filter(|_| !is_namespaced);
+            let operands = target.into_iter().chain(&mut it.args).enumerate();
+            let named = operands.map(|(i, it)| mem::replace(it, variable(cost::operand_name(i))));
+            let mut args: Vec<IdedExpr> = named.collect();
+            args.insert(0, IdedExpr { id: 0, expr: Expr::Call(mem::take(it)) });
+            *it = CallExpr { func_name: cost::CALL.to_owned(), target: None, args };
+        }
+        _ => {}
+    }
+}
+
+/// Charges for `node`, which becomes part of a larger value, unless its own parts are charged already.
+fn meter_copy(node: &mut IdedExpr) {
+    let is_exempt = match &node.expr {
+        Expr::List(_) | Expr::Map(_) => true,
+        Expr::Call(it) => it.func_name == operators::ADD,
+        _ => false,
+    };
+    if !is_exempt {
+        *node = call(cost::COPY, None, vec![mem::take(node)]);
+    }
+}
+
+/// Recognizes `map` and `filter`, whose step is `result + [item]` or `filter ? result + [item] : result`.
+fn to_collect_call(it: &mut ComprehensionExpr) -> Option<IdedExpr> {
+    let (Expr::List(_), Expr::Call(step)) = (&it.accu_init.expr, &mut it.loop_step.expr) else {
+        return None;
+    };
+    let always = IdedExpr { id: 0, expr: Expr::Literal(LiteralValue::Boolean(true.into())) };
+    let (filter, items) = match step.args.as_mut_slice() {
+        [filter, IdedExpr { expr: Expr::Call(add), .. }, _] => (mem::take(filter), add.args.pop()?),
+        [_, items] => (always, mem::take(items)),
+        _ => return None,
+    };
+    let args = vec![mem::take(&mut it.iter_range), variable(it.iter_var.clone()), filter, items];
+    Some(call(cost::COLLECT, None, args))
+}
+
+pub(super) fn tree_depth(node: &mut IdedExpr) -> usize {
+    1 + subexpressions(&mut node.expr).into_iter().map(tree_depth).max().unwrap_or(0)
+}
+
+fn variable(name: String) -> IdedExpr {
+    IdedExpr { id: 0, expr: Expr::Ident(name) }
+}
+
+fn subexpressions(expr: &mut Expr) -> Vec<&mut IdedExpr> {
+    match expr {
+        Expr::Call(it) => it.target.as_deref_mut().into_iter().chain(&mut it.args).collect(),
+        Expr::Comprehension(it) => vec![
+            &mut it.iter_range,
+            &mut it.accu_init,
+            &mut it.loop_cond,
+            &mut it.loop_step,
+            &mut it.result,
+        ],
+        Expr::List(it) => it.elements.iter_mut().collect(),
+        Expr::Map(it) => (it.entries.iter_mut())
+            .flat_map(|entry| match &mut entry.expr {
+                EntryExpr::MapEntry(entry) => vec![&mut entry.key, &mut entry.value],
+                EntryExpr::StructField(field) => vec![&mut field.value],
+            })
+            .collect(),
+        Expr::Select(it) => vec![&mut it.operand],
+        Expr::Ident(_) | Expr::Literal(_) | Expr::Struct(_) | Expr::Unspecified => Vec::new(),
+    }
+}
+
+/// Whether the rewritten `node` is a chain of selections with an optional one, such as `self.?a.b`.
+fn is_optional(node: &IdedExpr) -> bool {
+    let Expr::Call(it) = &node.expr else { return false };
+    it.func_name == operators::OPT_INDEX
+        || (it.func_name == operators::INDEX && it.args.first().is_some_and(is_optional))
+}
+
+fn call(function: &str, target: Option<IdedExpr>, args: Vec<IdedExpr>) -> IdedExpr {
+    let call = CallExpr { func_name: function.to_owned(), target: target.map(Box::new), args };
+    IdedExpr { id: 0, expr: Expr::Call(call) }
+}

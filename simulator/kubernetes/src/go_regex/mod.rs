@@ -1,0 +1,79 @@
+//! Regular expressions with the syntax and meaning of Go's `regexp` package, which Kubernetes uses.
+
+mod syntax;
+
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, OnceLock},
+};
+
+use regex::{Regex, RegexBuilder};
+
+use self::syntax::{Alphabet, translate};
+
+/// Leaves room for the longest repetition that Go allows of a class such as `\pL`.
+const MAX_COMPILED_BYTES: usize = 128 << 20;
+const MAX_CACHED_PATTERNS: usize = 256;
+
+thread_local! {
+    /// Each simulation has its own thread, so no run finds the cache of an earlier one.
+    static CACHE: RefCell<BTreeMap<String, Arc<GoRegex>>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+#[derive(Debug)]
+pub(crate) struct GoRegex {
+    pattern: String,
+    for_ascii: Regex,
+    /// A repeated Unicode class compiles to megabytes, so this waits for the first text that needs it.
+    for_unicode: OnceLock<Result<Regex, GoRegexError>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum GoRegexError {
+    #[error("error parsing regexp: {problem}: `{part}`")]
+    Syntax { problem: &'static str, part: String },
+    #[error("not modelled: a regular expression this large or this deeply nested. Simplify it")]
+    TooLarge,
+}
+
+impl GoRegex {
+    pub(crate) fn compile(pattern: &str) -> Result<Arc<Self>, GoRegexError> {
+        if let Some(cached) = CACHE.with_borrow(|cache| cache.get(pattern).cloned()) {
+            return Ok(cached);
+        }
+        let compiled = Arc::new(Self {
+            pattern: pattern.to_owned(),
+            for_ascii: build(pattern, Alphabet::Ascii)?,
+            for_unicode: OnceLock::new(),
+        });
+        CACHE.with_borrow_mut(|cache| {
+            if cache.len() >= MAX_CACHED_PATTERNS {
+                cache.clear();
+            }
+            cache.insert(pattern.to_owned(), Arc::clone(&compiled));
+        });
+        Ok(compiled)
+    }
+
+    /// Returns a matcher that is valid for `text`, but maybe not for other texts.
+    pub(crate) fn matcher_for(&self, text: &str) -> Result<&Regex, GoRegexError> {
+        if text.is_ascii() {
+            return Ok(&self.for_ascii);
+        }
+        let built = self.for_unicode.get_or_init(|| build(&self.pattern, Alphabet::Unicode));
+        built.as_ref().map_err(GoRegexError::clone)
+    }
+}
+
+impl fmt::Display for GoRegex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.pattern)
+    }
+}
+
+fn build(pattern: &str, alphabet: Alphabet) -> Result<Regex, GoRegexError> {
+    let mut builder = RegexBuilder::new(&translate(pattern, alphabet)?);
+    builder.size_limit(MAX_COMPILED_BYTES).build().map_err(|_| GoRegexError::TooLarge)
+}

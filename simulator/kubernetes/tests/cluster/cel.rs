@@ -1,0 +1,51 @@
+//! The limits of the CEL evaluator. The recorded cases `patterns` and `rules-operators` compare its results.
+
+use simulator_kubernetes::cel::{CelCompileError, CelEvaluationError, CelProgram};
+
+#[test]
+fn a_deep_expression_is_rejected_and_the_deepest_allowed_one_runs() {
+    let chains: [fn(usize) -> String; 6] = [
+        |n| format!("true{}", " == true".repeat(n)),
+        |n| format!("{}1 > 0", "1 + ".repeat(n)),
+        |n| format!("{}true", "false && true ? false : ".repeat(n - 10)),
+        |n| format!("'a'{} == 'a'", ".replace('b', 'c')".repeat(n / 2)),
+        |n| format!("[1]{} == [1]", ".map(x, x)".repeat(n / 2)),
+        |n| format!("{}true{}", "[1].all(x, ".repeat(n / 5), ")".repeat(n / 5)),
+    ];
+    for chain in chains {
+        let result = CelProgram::compile(&chain(100)).unwrap().evaluate([]);
+        assert_eq!(result.unwrap(), true.into(), "{}", chain(5));
+        let rejected = CelProgram::compile(&chain(3000));
+        assert!(matches!(rejected, Err(CelCompileError::NotModelled(_))), "{}", chain(5));
+    }
+}
+
+#[test]
+fn long_strings_and_alternatives_are_not_deep() {
+    let alternatives = vec!["1 + 1 == 3"; 120].join(" || ");
+    for source in [format!("'' == '{}'", "(-".repeat(500)), alternatives] {
+        assert_eq!(CelProgram::compile(&source).unwrap().evaluate([]).unwrap(), false.into());
+    }
+}
+
+#[test]
+fn a_message_literal_is_invalid() {
+    assert!(matches!(CelProgram::compile("1 == Size{a: 1}"), Err(CelCompileError::Invalid(_))));
+}
+
+#[test]
+fn a_value_cannot_grow_beyond_the_cost_limit() {
+    let text = format!("'{}'", "a".repeat(10_000));
+    for source in [
+        "lists.range(2000000000).size() > 0 || true".to_owned(),
+        "lists.range(5000).distinct()".to_owned(),
+        format!("[{text}]{}", ".map(x, x + x)".repeat(40)),
+        format!("[{text}]{}", ".map(x, optional.of([x, {'k': x}]))".repeat(40)),
+        format!("{text}.replace('', {text})"),
+        format!("{text}.split('').join({text})"),
+    ] {
+        let result = CelProgram::compile(&source).unwrap().evaluate([]);
+        let shown = source.replace(&text, "TEXT");
+        assert!(matches!(result, Err(CelEvaluationError::TooCostly)), "{shown}");
+    }
+}
