@@ -49,12 +49,15 @@ impl ApiError {
                 texts.push(text);
             }
         }
-        let (kind, all) = (resource.qualified_kind(), join_error_messages(&texts));
+        // Both API groups of Events report the kind of the core group.
+        let is_core = resource.group.is_empty() || resource.id == "events";
+        let kind = if is_core { resource.kind.to_string() } else { resource.qualified_kind() };
+        let all = join_error_messages(&texts);
         let mut details = json!({"kind": resource.kind, "causes": causes_to_json(causes)});
         if !name.is_empty() {
             details["name"] = name.into();
         }
-        if !resource.group.is_empty() {
+        if !is_core {
             details["group"] = resource.group.as_ref().into();
         }
         Self::new(422, "Invalid", format!("{kind} \"{name}\" is invalid: {all}"))

@@ -56,11 +56,14 @@ pub(crate) fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
         "Succeeded" | "Failed" => before,
         _ => pod_phase(pod, view),
     };
+    // The kubelet sorts these by name, but keeps the init containers in the order of the spec.
+    let mut containers = container_statuses(pod.items("/spec/containers"), &view.containers);
+    containers.sort_by(|a, b| a["name"].as_str().cmp(&b["name"].as_str()));
     let mut status = json!({
         "phase": phase, "startTime": timestamp_to_json(view.start), "hostIP": view.host_ip,
         "hostIPs": [{"ip": view.host_ip}], "qosClass": qos_class(pod),
         "conditions": pod_conditions(pod, view, phase, now),
-        "containerStatuses": container_statuses(pod.items("/spec/containers"), &view.containers),
+        "containerStatuses": containers,
     });
     if !view.inits.is_empty() {
         status["initContainerStatuses"] = build_init_container_statuses(pod, view);

@@ -109,3 +109,14 @@ async fn a_job_runs_until_its_image_exits() {
         cluster.wait_for(&jobs, "a", has_ended).await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn container_statuses_are_sorted_by_name_except_those_of_init_containers() {
+    let cluster = Cluster::start();
+    let containers = |names: [&str; 2]| names.map(|it| json!({"name": it, "image": "app"}));
+    let spec = json!({"initContainers": containers(["z", "y"]), "containers": containers(["web", "agent"])});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec});
+    cluster.apply_object(&pod).unwrap();
+    wait_for_status(&cluster, "/containerStatuses/0/name", "agent").await;
+    wait_for_status(&cluster, "/initContainerStatuses/0/name", "z").await;
+}

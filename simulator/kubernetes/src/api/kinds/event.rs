@@ -1,6 +1,6 @@
 //! The Event kind, served in both the core and the `events.k8s.io` API groups.
 //!
-//! Invariants: events are stored in the core form, in the namespace of their involved object.
+//! Invariants: events are stored in the core form.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -127,33 +127,34 @@ fn add_missing_fields(event: &mut Value, defaults: &Value) {
 }
 
 fn validate(event: &Value, is_core_group: bool) -> Vec<StatusCause> {
-    let (about, at) = if is_core_group {
-        (&event["involvedObject"], "involvedObject.namespace")
+    let (about, controller) = if is_core_group {
+        ("involvedObject", "reportingComponent")
     } else {
-        (&event["regarding"], "regarding.namespace")
+        ("regarding", "reportingController")
     };
-    let mut causes = Vec::new();
-    if !is_core_group && event["eventTime"].is_null() {
+    let has_time = !event["eventTime"].is_null();
+    if !is_core_group && !has_time {
         return vec![StatusCause::required("eventTime", "")];
     }
-    let (own, theirs) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
-    let fits = if theirs.is_empty() { own == "default" || is_core_group } else { own == theirs };
+    let mut causes = Vec::new();
+    let (own, theirs) = (event.namespace(), event[about].text("/namespace"));
+    let fits = match theirs {
+        "" => own == "default" || (has_time && own == "kube-system"),
+        _ => has_time || own == theirs,
+    };
     if !fits {
         let why = "does not match event.namespace";
-        causes.push(StatusCause::invalid_string_value(at, theirs, why));
+        causes.push(StatusCause::invalid_string_value("involvedObject.namespace", theirs, why));
     }
-    if !is_core_group || !event["eventTime"].is_null() {
-        let controller = if is_core_group { "reportingComponent" } else { "reportingController" };
-        for at in ["reportingController", "reportingInstance", "action", "reason"] {
-            let field = if at == "reportingController" { controller } else { at };
-            if event[field].as_str().is_none_or(str::is_empty) {
-                causes.push(StatusCause::required(at, ""));
-            }
+    for field in [controller, "reportingInstance", "action", "reason"] {
+        if has_time && event[field].as_str().is_none_or(str::is_empty) {
+            causes.push(StatusCause::required(field, ""));
         }
-        let kind = event["type"].as_str().unwrap_or_default();
-        if !["Normal", "Warning"].contains(&kind) {
-            causes.push(StatusCause::invalid_string_value("type", kind, "has invalid value"));
-        }
+    }
+    let kind = event.text("/type");
+    if !is_core_group && !["Normal", "Warning"].contains(&kind) {
+        let why = format!("has invalid value: {kind}");
+        causes.push(StatusCause::invalid_string_value("type", "", why));
     }
     causes
 }
