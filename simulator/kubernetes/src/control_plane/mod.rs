@@ -152,6 +152,7 @@ impl ControlPlane {
         }
         for round in 0.. {
             self.dispatch_changes(api, now);
+            api.mark_changes_as_read();
             let before = self.notes.len();
             let mut busy = self.run_controllers(api, now);
             busy |= self.kubelets.step(api, runtime, &mut self.notes, now);

@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::store::{ChangeType, INITIAL_RESOURCE_VERSION};
+use super::{
+    history::{ChangeType, ObjectVersion},
+    store::INITIAL_RESOURCE_VERSION,
+};
 use crate::{
     api::{ApiServer, Resource},
     object::Meta,
@@ -34,6 +37,11 @@ impl ObjectChange {
 }
 
 impl ApiServer {
+    /// Notes that the control plane has read all changes so far. Later ones outlast the history's limit on memory.
+    pub(crate) fn mark_changes_as_read(&mut self) {
+        self.store.keep_changes_after(self.store.revision());
+    }
+
     /// Returns all object changes after `revision`. If those changes have been compacted away, falls back to a relist:
     /// every existing object is returned as if it had just been created, except for defaults such as the RBAC roles,
     /// which need no controller.
@@ -42,8 +50,8 @@ impl ApiServer {
         if let Some(changes) = self.store.changes_since(revision) {
             let changes = changes.map(|change| ObjectChange {
                 resource: Arc::clone(&change.resource),
-                object: Arc::clone(&change.object),
-                previous: change.previous.clone(),
+                object: change.object.to_value(),
+                previous: change.previous.as_ref().map(ObjectVersion::to_value),
                 deleted: change.verb == ChangeType::Deleted,
             });
             return changes.collect();

@@ -7,6 +7,7 @@ pub(super) mod conversion;
 pub(super) mod create;
 mod decoding;
 pub(super) mod delete;
+pub(super) mod history;
 pub(super) mod missing_behavior;
 mod owners;
 pub(super) mod patching;

@@ -4,16 +4,19 @@
 //! `resourceVersion`. The history has no gaps. The store does no validation.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
+    ops::Bound::{self, Included, Unbounded},
     sync::{Arc, OnceLock},
 };
 
-use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::watch_cache::WatchCacheWindow;
+use super::{
+    history::{ChangeType, History, HistoryEntry, ObjectVersion},
+    watch_cache::WatchCacheWindow,
+};
 use crate::object::Meta;
 
 type ObjectsByName = BTreeMap<String, Arc<Value>>;
@@ -28,37 +31,24 @@ pub(crate) const INITIAL_RESOURCE_VERSION: &str = "1";
 /// How long an Event is kept after its last write (`kube-apiserver --event-ttl`).
 const EVENT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChangeType {
-    Added,
-    Modified,
-    Deleted,
+/// The namespace and name of an object.
+type KeyRef<'a> = (&'a str, &'a str);
+
+/// The part of a resource's objects that a list reads.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ListRange<'a> {
+    pub(crate) namespace: Option<&'a str>,
+    pub(crate) name: Option<&'a str>,
+    /// The last object of the previous page.
+    pub(crate) after: Option<KeyRef<'a>>,
 }
 
-impl ChangeType {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Added => "ADDED",
-            Self::Modified => "MODIFIED",
-            Self::Deleted => "DELETED",
-        }
+impl ListRange<'_> {
+    fn contains(&self, key: KeyRef) -> bool {
+        self.namespace.is_none_or(|only| only == key.0)
+            && self.name.is_none_or(|only| only == key.1)
+            && self.after.is_none_or(|after| after < key)
     }
-}
-
-#[derive(Debug)]
-pub(crate) struct HistoryEntry {
-    pub(crate) revision: u64,
-    at: Timestamp,
-    pub(crate) resource: Arc<str>,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-    pub(crate) verb: ChangeType,
-    /// The object after the change. For a deletion, this is the object's last state, with `resourceVersion` set to the
-    /// revision at which it was deleted.
-    pub(crate) object: Arc<Value>,
-    pub(crate) previous: Option<Arc<Value>>,
-    /// The watch event as JSON, encoded on first use and shared by all watches.
-    pub(crate) encoded: OnceLock<Bytes>,
 }
 
 /// How many times objects with the same resource, namespace and name were created and deleted.
@@ -75,12 +65,14 @@ const EVENTS_RESOURCE: &str = "events";
 /// All API objects at the current revision, and their recent history.
 pub(crate) struct Store {
     collections: BTreeMap<Arc<str>, ObjectsByNamespace>,
-    history: VecDeque<Arc<HistoryEntry>>,
+    history: History,
+    /// The revision after which the control plane has yet to read the changes. The limit on memory spares those.
+    unread_after: u64,
     revision: u64,
     compacted: u64,
     last_compaction: Option<Timestamp>,
-    /// The expiry queue for Event objects. It holds one entry per write of an Event, oldest first.
-    events: VecDeque<Arc<HistoryEntry>>,
+    /// The stored Events and the times of their last writes, by revision.
+    events: BTreeMap<u64, (Timestamp, Arc<Value>)>,
     churn: BTreeMap<String, CreateDeleteCounts>,
     /// For each resource, the revisions that its watch cache still holds.
     windows: BTreeMap<Arc<str>, WatchCacheWindow>,
@@ -91,11 +83,12 @@ impl Store {
     pub(crate) fn new() -> Self {
         Self {
             collections: BTreeMap::new(),
-            history: VecDeque::new(),
+            history: History::default(),
+            unread_after: u64::MAX,
             revision: 1,
             compacted: 1,
             last_compaction: None,
-            events: VecDeque::new(),
+            events: BTreeMap::new(),
             churn: BTreeMap::new(),
             windows: BTreeMap::new(),
             wake: watch::channel(1).0,
@@ -106,6 +99,7 @@ impl Store {
         Self {
             collections: self.collections.clone(),
             history: self.history.clone(),
+            unread_after: u64::MAX,
             revision: self.revision,
             compacted: self.compacted,
             last_compaction: self.last_compaction,
@@ -145,10 +139,10 @@ impl Store {
         resource: &str,
         namespace: Option<&'a str>,
     ) -> impl Iterator<Item = &'a Arc<Value>> + use<'a> {
-        let namespaces = self.collections.get(resource).into_iter().flatten();
+        let namespaces = self.collections.get(resource).into_iter();
         namespaces
-            .filter(move |(name, _)| namespace.is_none_or(|only| only == name.as_str()))
-            .flat_map(|(_, names)| names.values())
+            .flat_map(move |it| it.range::<str, _>(only(namespace)))
+            .flat_map(|(_, it)| it.values())
     }
 
     /// Adds an object that exists from the first revision on. The history has no entry for it.
@@ -168,7 +162,7 @@ impl Store {
         let verb = if previous.is_some() { ChangeType::Modified } else { ChangeType::Added };
         self.record_change(now, resource, verb, &object, previous);
         if resource == EVENTS_RESOURCE {
-            self.events.extend(self.history.back().cloned());
+            self.events.insert(self.revision, (now, Arc::clone(&object)));
             self.expire_events(now);
         }
         object
@@ -176,15 +170,11 @@ impl Store {
 
     /// Removes Events older than `EVENT_TTL`. Runs whenever an Event is written, so that no timer is needed.
     fn expire_events(&mut self, now: Timestamp) {
-        let old = |change: &Arc<HistoryEntry>| now.duration_since(change.at) >= EVENT_TTL;
-        while self.events.front().is_some_and(old) {
-            let Some(written) = self.events.pop_front() else { return };
-            let stored = self.get(&written.resource, &written.namespace, &written.name);
-            // An Event that has been rewritten since has a later entry in the queue.
-            if stored.is_some_and(|stored| Arc::ptr_eq(stored, &written.object)) {
-                let last = (*written.object).clone();
-                self.remove(now, &written.resource, last);
-            }
+        while let Some(oldest) = self.events.first_entry()
+            && now.duration_since(oldest.get().0) >= EVENT_TTL
+        {
+            let (_, event) = oldest.remove();
+            self.remove(now, EVENTS_RESOURCE, (*event).clone());
         }
     }
 
@@ -208,45 +198,73 @@ impl Store {
     pub(crate) fn changes_since(
         &self,
         revision: u64,
-    ) -> Option<impl DoubleEndedIterator<Item = &Arc<HistoryEntry>>> {
-        let first = self.compacted + 1;
-        let skip = (revision + 1).checked_sub(first)?;
-        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
-        Some(self.history.range(skip.min(self.history.len())..))
+    ) -> Option<impl DoubleEndedIterator<Item = &HistoryEntry>> {
+        (revision >= self.compacted).then(|| self.history.after(revision))
+    }
+
+    /// Exempts the changes after `revision` from the history's limit on memory.
+    pub(crate) fn keep_changes_after(&mut self, revision: u64) {
+        self.unread_after = revision;
     }
 
     pub(crate) fn oldest_watchable_revision(&self, resource: &str) -> u64 {
         self.windows.get(resource).map_or(0, WatchCacheWindow::oldest_watchable_revision)
     }
 
-    /// Returns the objects of a resource as of `revision`, or `None` if that revision is compacted.
-    pub(crate) fn list_at_revision(
-        &self,
-        resource: &str,
-        namespace: Option<&str>,
+    /// Returns the objects of a resource as of `revision`, in order, or `None` if that revision is compacted.
+    pub(crate) fn list_at_revision<'a>(
+        &'a self,
+        resource: &'a str,
+        range: ListRange<'a>,
         revision: u64,
-    ) -> Option<Vec<Arc<Value>>> {
-        let keyed = self.list(resource, namespace).map(|it| (object_key(it), Arc::clone(it)));
-        let mut objects: BTreeMap<(String, String), Arc<Value>> = keyed.collect();
-        for change in self.changes_since(revision)?.rev() {
-            let elsewhere = namespace.is_some_and(|only| only != change.namespace);
-            if &*change.resource != resource || elsewhere {
-                continue;
+    ) -> Option<impl Iterator<Item = Arc<Value>>> {
+        let mut changed: BTreeMap<KeyRef, Option<&ObjectVersion>> = BTreeMap::new();
+        for change in self.changes_since(revision)?.filter(|it| *it.resource == *resource) {
+            let key = (change.namespace.as_str(), change.name.as_str());
+            if range.contains(key) {
+                changed.entry(key).or_insert(change.previous.as_ref());
             }
-            let key = (change.namespace.clone(), change.name.clone());
-            match &change.previous {
-                Some(previous) => objects.insert(key, Arc::clone(previous)),
-                None => objects.remove(&key),
-            };
         }
-        Some(objects.into_values().collect())
+        let mut current = self.list_range(resource, range).peekable();
+        Some(std::iter::from_fn(move || {
+            loop {
+                let next_changed = changed.keys().next().copied();
+                let unchanged = current.next_if(|(key, _)| next_changed.is_none_or(|it| *key < it));
+                if let Some((_, object)) = unchanged {
+                    return Some(Arc::clone(object));
+                }
+                let (key, earlier) = changed.pop_first()?;
+                current.next_if(|(it, _)| *it == key);
+                if let Some(earlier) = earlier {
+                    return Some(earlier.to_value());
+                }
+            }
+        }))
+    }
+
+    fn list_range<'a>(
+        &'a self,
+        resource: &'a str,
+        range: ListRange<'a>,
+    ) -> impl Iterator<Item = (KeyRef<'a>, &'a Arc<Value>)> {
+        let (first_namespace, first_name) = range.after.unwrap_or_default();
+        let namespaces = self.collections.get(resource).into_iter();
+        let namespaces = namespaces.flat_map(move |it| it.range::<str, _>(only(range.namespace)));
+        let remaining = namespaces.filter(move |(it, _)| it.as_str() >= first_namespace);
+        let objects = remaining.flat_map(move |(namespace, names)| {
+            let is_resumed = range.name.is_none() && namespace == first_namespace;
+            let bounds =
+                if is_resumed { (Included(first_name), Unbounded) } else { only(range.name) };
+            names
+                .range::<str, _>(bounds)
+                .map(|(name, it)| ((namespace.as_str(), name.as_str()), it))
+        });
+        objects.filter(move |(key, _)| range.contains(*key))
     }
 
     /// Discards the history up to and including `revision`.
     pub(crate) fn compact(&mut self, revision: u64) {
-        while self.history.front().is_some_and(|change| change.revision <= revision) {
-            self.history.pop_front();
-        }
+        self.history.discard_up_to(revision);
         self.compacted = self.compacted.max(revision.min(self.revision));
     }
 
@@ -258,6 +276,9 @@ impl Store {
         object: &Arc<Value>,
         previous: Option<Arc<Value>>,
     ) {
+        if let Some(replaced) = previous.as_ref().filter(|_| resource == EVENTS_RESOURCE) {
+            self.events.remove(&replaced.resource_version().parse().unwrap_or(0));
+        }
         let change = HistoryEntry {
             revision: self.revision,
             at: now,
@@ -265,9 +286,9 @@ impl Store {
             namespace: object.namespace().to_owned(),
             name: object.name().to_owned(),
             verb,
-            object: Arc::clone(object),
-            previous,
-            encoded: OnceLock::new(),
+            object: ObjectVersion::Parsed(Arc::clone(object)),
+            previous: previous.map(ObjectVersion::Parsed),
+            watch_event: OnceLock::new(),
         };
         self.count_object_creation_or_deletion(&change);
         // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
@@ -275,13 +296,16 @@ impl Store {
             let window = self.windows.entry(Arc::clone(&change.resource));
             window.or_default().add(change.revision, now);
         }
-        self.history.push_back(Arc::new(change));
+        self.history.push(change);
+        if let Some(discarded) = self.history.discard_excess_up_to(self.unread_after) {
+            self.compacted = discarded;
+        }
         let age = |at: Timestamp| now.duration_since(at);
         if self.last_compaction.is_none_or(|at| age(at) >= HISTORY_RETENTION_PERIOD) {
             self.last_compaction = Some(now);
-            let old = |change: &&Arc<HistoryEntry>| age(change.at) > HISTORY_RETENTION_PERIOD;
-            if let Some(last) = self.history.iter().take_while(old).last() {
-                self.compact(last.revision);
+            let old = self.history.after(0).take_while(|it| age(it.at) > HISTORY_RETENTION_PERIOD);
+            if let Some(revision) = old.last().map(|it| it.revision) {
+                self.compact(revision);
             }
         }
         self.wake.send_replace(self.revision);
@@ -303,6 +327,11 @@ impl Store {
         let known = self.collections.get_key_value(resource);
         known.map_or_else(|| Arc::from(resource), |(id, _)| Arc::clone(id))
     }
+}
+
+/// Returns the range of keys that holds only `key`, or all keys for `None`.
+fn only(key: Option<&str>) -> (Bound<&str>, Bound<&str>) {
+    key.map_or((Unbounded, Unbounded), |key| (Included(key), Included(key)))
 }
 
 pub(crate) fn object_key(object: &Value) -> (String, String) {
@@ -334,7 +363,8 @@ mod tests {
         store.put(at(4), "things", object("c", 1));
         store.put(at(4), "others", object("d", 1));
 
-        let listed = store.list_at_revision("things", Some("ns"), then).unwrap();
+        let range = ListRange { namespace: Some("ns"), ..ListRange::default() };
+        let listed: Vec<_> = store.list_at_revision("things", range, then).unwrap().collect();
         let seen: Vec<_> = listed.iter().map(|it| (it.name(), it["value"].as_u64())).collect();
         assert_eq!(seen, [("a", Some(1)), ("b", Some(1))]);
     }
@@ -348,8 +378,27 @@ mod tests {
         assert_eq!(store.changes_since(first).unwrap().count(), 1);
         store.put(at(900), "things", object("a", 3));
         assert!(store.changes_since(first).is_none());
-        assert!(store.list_at_revision("things", None, first).is_none());
+        assert!(store.list_at_revision("things", ListRange::default(), first).is_none());
         assert_eq!(store.changes_since(store.revision()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_large_history_is_encoded_and_then_discarded_once_it_has_been_read() {
+        let mut store = Store::new();
+        store.keep_changes_after(1);
+        let mut large = object("a", 0);
+        large["text"] = "a".repeat(1 << 20).into();
+        let written: Vec<_> = (0..110).map(|_| store.put(at(0), "things", large.clone())).collect();
+        let second = store.changes_since(2).unwrap().next().unwrap();
+        assert!(matches!(second.object, ObjectVersion::Encoded(_)));
+        assert!(second.object.to_value() == written[1]);
+        assert!(second.previous.as_ref().unwrap().to_value() == written[0]);
+
+        store.keep_changes_after(store.revision());
+        store.put(at(0), "things", large);
+        assert!(store.changes_since(2).is_none());
+        let kept = store.changes_since(store.compacted_revision()).unwrap().map(|it| it.revision);
+        assert!(kept.eq(store.compacted_revision() + 1..=store.revision()));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::{list_options, selector::Selector};
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource,
     resource_type::is_built_in,
-    storage::store::object_key,
+    storage::store::{ListRange, object_key},
     wire::{query::Query, render::ListMeta},
 };
 
@@ -54,32 +54,29 @@ impl ApiServer {
             return Err(ApiError::bad_request(why));
         }
         let resume = resume.map(ContinueToken::parse).transpose()?;
-        let (revision, objects) = match &resume {
-            Some(ContinueToken { revision, .. }) => {
-                (*revision, self.objects_at_resource_version(resource, namespace, *revision, true)?)
-            }
-            None => self.revision_and_objects_for_query(resource, namespace, query)?,
+        let after = resume.as_ref().map(|it| (it.after.0.as_str(), it.after.1.as_str()));
+        let revision = match &resume {
+            Some(token) => token.revision,
+            None => self.revision_for_query(query)?,
         };
-        let passed = |object: &Arc<Value>| {
-            resume.as_ref().is_some_and(|resume| object_key(object) <= resume.after)
-        };
-        let remaining: Vec<_> = objects.into_iter().filter(|object| !passed(object)).collect();
-        let chosen = remaining.iter().filter(|object| selector.matches(object));
-        let mut objects: Vec<Arc<Value>> = chosen.cloned().collect();
+        if revision > self.store.revision() {
+            return Err(revision_too_large_error(revision, self.store.revision()));
+        }
+        let range = ListRange { after, ..selector.list_range(namespace) };
+        let remaining = self.store.list_at_revision(&resource.id, range, revision);
+        let mut remaining = remaining.ok_or_else(|| compacted_error(resume.is_some()))?;
         // A list served from the watch cache (`resourceVersion=0`) ignores `limit`.
-        let limit = query.get_integer("limit")?.filter(|_| !from_cache);
-        let limit = limit.and_then(|limit| usize::try_from(limit).ok());
+        let limit = query.get_integer("limit")?.filter(|limit| *limit > 0 && !from_cache);
+        let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
+        let objects: Vec<_> =
+            remaining.by_ref().filter(|it| selector.matches(it)).take(limit).collect();
         let mut meta = ListMeta { revision, ..ListMeta::default() };
-        let limit = limit.filter(|limit| (1..=objects.len()).contains(limit));
         // A `continue` token is returned if any objects remain, even if none of them matches the selector.
-        let has_more =
-            |limit: &usize| !Arc::ptr_eq(&objects[limit - 1], &remaining[remaining.len() - 1]);
-        if let Some(limit) = limit.filter(has_more) {
-            let (namespace, name) = object_key(&objects[limit - 1]);
+        if let Some(last) = objects.last().filter(|_| remaining.next().is_some()) {
+            let (namespace, name) = object_key(last);
             meta.next = Some(format!("{revision}|{namespace}|{name}"));
             // With a selector, kube-apiserver omits `remainingItemCount`.
-            meta.remaining = selector.is_empty().then(|| objects.len() - limit);
-            objects.truncate(limit);
+            meta.remaining = selector.is_empty().then(|| 1 + remaining.count());
         } else if !is_built_in(resource) {
             // The last page of a custom resource list has an empty `continue` field.
             meta.next = Some(String::new());
@@ -87,60 +84,42 @@ impl ApiServer {
         Ok(ListPage { objects, meta })
     }
 
-    fn revision_and_objects_for_query(
-        &self,
-        resource: &Resource,
-        namespace: Option<&str>,
-        query: &Query,
-    ) -> ApiResult<(u64, Vec<Arc<Value>>)> {
-        let current = self.store.revision();
+    fn revision_for_query(&self, query: &Query) -> ApiResult<u64> {
         let requested = query.resource_version()?.unwrap_or(0);
-        let exact = || self.objects_at_resource_version(resource, namespace, requested, false);
-        match query.get("resourceVersionMatch") {
-            Some("Exact") => Ok((requested, exact()?)),
+        let is_exact = match query.get("resourceVersionMatch") {
+            Some(rule) => rule == "Exact",
             // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
-            None if requested > 0 && query.get_integer("limit")?.is_some_and(|limit| limit > 0) => {
-                Ok((requested, exact()?))
-            }
-            _ if requested > current => Err(revision_too_large_error(requested, current)),
-            _ => Ok(self.read_objects(resource, namespace)),
-        }
+            None => requested > 0 && query.get_integer("limit")?.is_some_and(|limit| limit > 0),
+        };
+        Ok(if is_exact || requested > self.store.revision() {
+            requested
+        } else {
+            self.read_revision()
+        })
+    }
+
+    fn read_revision(&self) -> u64 {
+        self.earlier_read_revision().unwrap_or(self.store.revision())
     }
 
     /// Returns the revision that the request reads at, and the objects at that revision.
     pub(super) fn read_objects(
         &self,
         resource: &Resource,
-        namespace: Option<&str>,
+        range: ListRange,
     ) -> (u64, Vec<Arc<Value>>) {
-        let at = |revision| {
-            Some((revision, self.store.list_at_revision(&resource.id, namespace, revision)?))
-        };
-        let current =
-            || (self.store.revision(), self.store.list(&resource.id, namespace).cloned().collect());
-        self.earlier_read_revision().and_then(at).unwrap_or_else(current)
+        let revision = self.read_revision();
+        let objects = self.store.list_at_revision(&resource.id, range, revision);
+        (revision, objects.into_iter().flatten().collect())
     }
+}
 
-    fn objects_at_resource_version(
-        &self,
-        resource: &Resource,
-        namespace: Option<&str>,
-        revision: u64,
-        has_continue_token: bool,
-    ) -> ApiResult<Vec<Arc<Value>>> {
-        let current = self.store.revision();
-        if revision > current {
-            return Err(revision_too_large_error(revision, current));
-        }
-        self.store.list_at_revision(&resource.id, namespace, revision).ok_or_else(|| {
-            let why = if has_continue_token {
-                "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list."
-            } else {
-                "The resourceVersion for the provided list is too old."
-            };
-            ApiError::expired(why)
-        })
-    }
+fn compacted_error(has_continue_token: bool) -> ApiError {
+    ApiError::expired(if has_continue_token {
+        "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list."
+    } else {
+        "The resourceVersion for the provided list is too old."
+    })
 }
 
 pub(crate) fn revision_too_large_error(requested: u64, current: u64) -> ApiError {

@@ -17,6 +17,7 @@ use crate::api::{
     resource::PODS,
     resource_type::is_built_in,
     server::{LogRequest, LogSource},
+    storage::store::ListRange,
     wire::{query::Query, response::Reply},
 };
 
@@ -32,8 +33,8 @@ impl ApiServer {
             return Err(revision_too_large_error(requested, current));
         }
         let earlier = self.earlier_read_revision().and_then(|_| {
-            let (_, objects) = self.read_objects(&target.r, Some(target.namespace()));
-            objects.into_iter().find(|it| it["metadata"]["name"] == target.name())
+            let (namespace, name) = (Some(target.namespace()), Some(target.name()));
+            self.read_objects(&target.r, ListRange { namespace, name, after: None }).1.pop()
         });
         self.object_response(call, &target.r, 200, earlier.as_ref().unwrap_or(stored))
     }

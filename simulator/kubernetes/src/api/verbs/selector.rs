@@ -3,7 +3,10 @@
 use serde_json::{Value, json};
 
 use crate::{
-    api::{ApiError, ApiResult, Resource, jsonpath, resource_type::is_built_in},
+    api::{
+        ApiError, ApiResult, Resource, jsonpath, resource_type::is_built_in,
+        storage::store::ListRange,
+    },
     selector::matches_expression,
 };
 
@@ -50,6 +53,12 @@ impl Selector {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.fields.is_empty()
+    }
+
+    /// Returns the part of the store outside of which no object in `namespace` matches.
+    pub(crate) fn list_range<'a>(&'a self, namespace: Option<&'a str>) -> ListRange<'a> {
+        let name = self.fields.iter().find(|it| it.equal && it.path == "metadata.name");
+        ListRange { namespace, name: name.map(|it| it.value.as_str()), after: None }
     }
 
     pub(crate) fn matches(&self, object: &Value) -> bool {

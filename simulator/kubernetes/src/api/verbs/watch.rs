@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{list::revision_too_large_error, selector::Selector};
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource,
-    storage::store::{ChangeType, HistoryEntry},
+    storage::history::{ChangeType, HistoryEntry, ObjectVersion},
     wire::{render::ResponseRenderer, response::ResponseFormat},
 };
 
@@ -96,7 +96,8 @@ impl Watch {
         if self.cursor > current {
             return self.end_with_error(&revision_too_large_error(self.cursor, current), lines);
         }
-        let (revision, mut objects) = api.read_objects(&self.resource, self.namespace.as_deref());
+        let (revision, mut objects) =
+            api.read_objects(&self.resource, self.selector.list_range(self.namespace.as_deref()));
         objects.retain(|it| self.selector.matches(it));
         match api.all_to_served_version(&self.resource, &objects) {
             Ok(shown) => {
@@ -154,9 +155,11 @@ impl Watch {
         now: Timestamp,
         change: &HistoryEntry,
     ) -> Option<ApiResult<Bytes>> {
-        let matches = |object: &Arc<Value>| self.selector.matches(object);
-        let before = change.previous.as_ref().is_some_and(matches);
-        let after = change.verb != ChangeType::Deleted && matches(&change.object);
+        let (object, previous) = (change.object.to_value(), change.previous.as_ref());
+        let matches =
+            |it: &ObjectVersion| self.selector.is_empty() || self.selector.matches(&it.to_value());
+        let before = previous.is_some_and(matches);
+        let after = change.verb != ChangeType::Deleted && self.selector.matches(&object);
         let verb = match (before, after) {
             (false, false) => return None,
             (false, true) => ChangeType::Added,
@@ -165,17 +168,17 @@ impl Watch {
         };
         if verb != change.verb && verb == ChangeType::Deleted {
             // Send the last state that matched the selector, with the revision of this change.
-            let mut last = change.previous.as_deref()?.clone();
+            let mut last = Arc::unwrap_or_clone(previous?.to_value());
             last["metadata"]["resourceVersion"] = change.revision.to_string().into();
             let last = api.to_served_version(&self.resource, &Arc::new(last));
             return Some(last.map(|last| self.renderer.render_event(now, verb.as_str(), &last)));
         }
-        Some(api.to_served_version(&self.resource, &change.object).map(|shown| {
+        Some(api.to_served_version(&self.resource, &object).map(|shown| {
             let shared = verb == change.verb
                 && self.renderer.form == ResponseFormat::Whole
-                && Arc::ptr_eq(&shown, &change.object);
+                && matches!(&change.object, ObjectVersion::Parsed(it) if Arc::ptr_eq(&shown, it));
             let encode = || self.renderer.render_event(now, verb.as_str(), &shown);
-            if shared { change.encoded.get_or_init(encode).clone() } else { encode() }
+            if shared { change.watch_event.get_or_init(encode).clone() } else { encode() }
         }))
     }
 
