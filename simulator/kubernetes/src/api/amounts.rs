@@ -16,7 +16,7 @@ pub(super) fn parse_resource_list(list: &Value) -> ResourceAmounts {
 }
 
 /// Returns the containers of a pod spec, followed by its init containers.
-pub(super) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
     let lists = [&spec["containers"], &spec["initContainers"]];
     lists.into_iter().filter_map(Value::as_array).flatten()
 }

@@ -63,7 +63,7 @@ pub use admission::{
     policies::AdmissionPolicy,
 };
 
-pub(crate) use amounts::effective_pod_resources;
+pub(crate) use amounts::{all_containers, effective_pod_resources};
 pub(crate) use binary_data::decode_base64;
 pub use error::ApiError;
 pub(crate) use error::ApiResult;

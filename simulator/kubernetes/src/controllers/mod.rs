@@ -2,7 +2,7 @@
 //! controllers need.
 //!
 //! Invariants: a controller's decisions depend only on stored objects and the time. A controller keeps nothing in
-//! memory except queues and timers.
+//! memory except queues, timers and indexes.
 //!
 //! Read the shared modules [`object`], [`queue`] and [`client`] first. Most other modules implement one controller.
 

@@ -13,5 +13,6 @@ mod manifests;
 mod pods;
 mod rbac;
 mod restarts;
+mod scheduling;
 mod service;
 mod webhooks;

@@ -2,7 +2,7 @@
 //!
 //! Invariants: changes are delivered in revision order, without gaps.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::{ApiServer, Resource},
-    object::Meta,
+    object::{Meta, ObjectKey},
 };
 
 #[derive(Clone, Debug)]
@@ -40,6 +40,16 @@ impl ApiServer {
     /// Notes that the control plane has read all changes so far. Later ones outlast the history's limit on memory.
     pub(crate) fn mark_changes_as_read(&mut self) {
         self.store.keep_changes_after(self.store.revision());
+    }
+
+    /// Returns the objects of `resource` that have changed after `revision`, or `None` if that revision is compacted.
+    pub(crate) fn keys_changed_since(
+        &self,
+        resource: &Resource,
+        revision: u64,
+    ) -> Option<BTreeSet<ObjectKey>> {
+        let changes = self.store.changes_since(revision)?.filter(|it| *it.resource == *resource.id);
+        Some(changes.map(|it| ObjectKey::new(&it.namespace, &it.name)).collect())
     }
 
     /// Returns all object changes after `revision`. If those changes have been compacted away, falls back to a relist:

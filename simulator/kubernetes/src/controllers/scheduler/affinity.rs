@@ -15,6 +15,11 @@ pub(super) struct PodWithNode {
     pub(super) node: Arc<Value>,
 }
 
+/// Whether the pod has terms about other pods.
+pub(super) fn has_pod_affinity(pod: &Value) -> bool {
+    ["podAffinity", "podAntiAffinity"].iter().any(|it| pod["spec"]["affinity"][it].is_object())
+}
+
 /// Whether the node satisfies the pod's `nodeSelector` and required node affinity.
 pub(crate) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
     let labels = &node["metadata"]["labels"];

@@ -11,12 +11,10 @@ use super::{
     affinity::{self, PodWithNode},
     spread::{self, SpreadConstraint},
     tolerations,
+    usage::NodeUsage,
 };
 use crate::{
-    api::{
-        effective_pod_resources, quantity,
-        resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
-    },
+    api::resource::{PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     controllers::{
         client::ControllerClient,
         object::Meta,
@@ -37,7 +35,8 @@ pub(super) enum NodeFilterFailure {
     VolumeAffinity,
     VolumeElsewhere,
     TopologySpread,
-    Insufficient(&'static str),
+    HostPorts,
+    Insufficient(String),
     TooManyPods,
 }
 
@@ -55,6 +54,7 @@ impl fmt::Display for NodeFilterFailure {
             Self::VolumeAffinity => "node(s) didn't match PersistentVolume's node affinity",
             Self::VolumeElsewhere => "node(s) didn't find available persistent volumes to bind",
             Self::TopologySpread => "node(s) didn't match pod topology spread constraints",
+            Self::HostPorts => "node(s) didn't have free ports for the requested pod ports",
             Self::Insufficient(what) => return write!(f, "Insufficient {what}"),
             Self::TooManyPods => "Too many pods",
         };
@@ -62,32 +62,37 @@ impl fmt::Display for NodeFilterFailure {
     }
 }
 
-/// The pods that already have a node, indexed for the scheduler's filters. The index is built once for a pending pod
-/// and reused for every candidate node, because rebuilding it would be slow with thousands of pods.
+/// A pending pod's view of the pods that already have a node. It is built once, and used for every candidate node.
 pub(super) struct ScheduledPods<'a> {
+    /// The pods that can count for affinity and topology spread.
     pub(super) placed: &'a [PodWithNode],
     pub(super) spread: Vec<SpreadConstraint<'a>>,
-    by_node: BTreeMap<&'a str, Vec<&'a PodWithNode>>,
+    /// What the pending pod itself needs.
+    pub(super) needed: NodeUsage,
+    usage_by_node: &'a BTreeMap<String, NodeUsage>,
+    no_usage: NodeUsage,
     conflicts: [Vec<(&'a Value, &'a Value)>; 2],
 }
 
 impl<'a> ScheduledPods<'a> {
-    pub(super) fn new(pod: &'a Value, nodes: &'a [Arc<Value>], placed: &'a [PodWithNode]) -> Self {
-        let mut by_node: BTreeMap<&str, Vec<&PodWithNode>> = BTreeMap::new();
-        for near in placed {
-            by_node.entry(near.node.name()).or_default().push(near);
-        }
-        let spread = spread::constraints_of_pod(pod, nodes, placed);
+    pub(super) fn new(
+        pod: &'a Value,
+        nodes: &'a [Arc<Value>],
+        placed: &'a [PodWithNode],
+        usage_by_node: &'a BTreeMap<String, NodeUsage>,
+    ) -> Self {
         Self {
             placed,
-            spread,
-            by_node,
+            spread: spread::constraints_of_pod(pod, nodes, placed),
+            needed: NodeUsage::of_pod(pod),
+            usage_by_node,
+            no_usage: NodeUsage::default(),
             conflicts: affinity::find_anti_affinity_conflicts(pod, placed),
         }
     }
 
-    pub(super) fn pods_on_node(&self, node: &Value) -> &[&'a PodWithNode] {
-        self.by_node.get(node.name()).map_or(&[], Vec::as_slice)
+    pub(super) fn usage_of_node(&self, node: &Value) -> &NodeUsage {
+        self.usage_by_node.get(node.name()).unwrap_or(&self.no_usage)
     }
 }
 
@@ -175,7 +180,7 @@ pub(super) fn run_filters(
     if !affinity::matches_node_affinity(pod, node) {
         return Some(NodeFilterFailure::NodeAffinity);
     }
-    if let Some(failure) = check_resources(pod, node, scheduled.pods_on_node(node)) {
+    if let Some(failure) = check_room(node, scheduled) {
         return Some(failure);
     }
     if !can_attach_volumes(cluster, node, claims) {
@@ -231,26 +236,14 @@ fn is_in_allowed_topology(class: &Value, node: &Value) -> bool {
         || terms.iter().any(|it| it.items("/matchLabelExpressions").iter().all(has_label))
 }
 
-fn check_resources(
-    pod: &Value,
-    node: &Value,
-    pods_on_node: &[&PodWithNode],
-) -> Option<NodeFilterFailure> {
-    let allocatable = &node["status"]["allocatable"];
-    let max_pods = allocatable.text("/pods").parse().unwrap_or(110);
-    if pods_on_node.len() >= max_pods {
+fn check_room(node: &Value, scheduled: &ScheduledPods) -> Option<NodeFilterFailure> {
+    let usage = scheduled.usage_of_node(node);
+    if !usage.has_free_ports_for(&scheduled.needed) {
+        return Some(NodeFilterFailure::HostPorts);
+    }
+    if !usage.has_free_slot(node) {
         return Some(NodeFilterFailure::TooManyPods);
     }
-    ["cpu", "memory"].into_iter().find_map(|what| {
-        let requested = total_resource_request(pod, what);
-        let used: i128 =
-            pods_on_node.iter().map(|near| total_resource_request(&near.pod, what)).sum();
-        let capacity = quantity::parse_quantity_as_nanos(allocatable[what].as_str()?)?;
-        (requested > 0 && used + requested > capacity)
-            .then_some(NodeFilterFailure::Insufficient(what))
-    })
-}
-
-pub(super) fn total_resource_request(pod: &Value, resource_name: &str) -> i128 {
-    effective_pod_resources(&pod["spec"], "requests").get(resource_name).map_or(0, |it| it.nanos())
+    let lacking = usage.find_insufficient_resource(&scheduled.needed, node)?;
+    Some(NodeFilterFailure::Insufficient(lacking.to_owned()))
 }

@@ -4,11 +4,13 @@
 
 mod affinity;
 mod fit;
+mod index;
 mod score;
 mod spread;
 pub(crate) mod tolerations;
+mod usage;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use rand::{SeedableRng, rngs::SmallRng, seq::IndexedRandom};
@@ -18,6 +20,8 @@ pub(super) use self::affinity::matches_node_affinity;
 use self::{
     affinity::PodWithNode,
     fit::{NodeFilterFailure, ScheduledPods, VolumeChoice},
+    index::PodIndex,
+    usage::NodeUsage,
 };
 use super::{
     client::{ApiResult, ControllerClient},
@@ -40,11 +44,22 @@ const MAX_BACKOFF_SECONDS: i64 = 10;
 pub(crate) struct Scheduler {
     backoffs: BTreeMap<String, (Timestamp, u32)>,
     tie_breaker: SmallRng,
+    pods: PodIndex,
 }
 
 impl Scheduler {
     pub(crate) fn new(seed: u64) -> Self {
-        Self { backoffs: BTreeMap::new(), tie_breaker: SmallRng::seed_from_u64(seed) }
+        Self {
+            backoffs: BTreeMap::new(),
+            tie_breaker: SmallRng::seed_from_u64(seed),
+            pods: PodIndex::default(),
+        }
+    }
+
+    /// Returns the keys of unfinished pods that have no node.
+    fn unscheduled_pods(&mut self, api: &ApiServer) -> Vec<ObjectKey> {
+        self.pods.update(api);
+        self.pods.waiting.keys().cloned().collect()
     }
 }
 
@@ -73,11 +88,11 @@ impl Controller for Scheduler {
             }
             self.backoffs.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);
-            return if leaves { unscheduled_pods(api) } else { Vec::new() };
+            return if leaves { self.unscheduled_pods(api) } else { Vec::new() };
         }
         let relevant = [&NODES, &PERSISTENT_VOLUME_CLAIMS, &PERSISTENT_VOLUMES, &STORAGE_CLASSES];
         let is_relevant = relevant.iter().any(|resource| change.is_for_resource(resource));
-        if is_relevant { unscheduled_pods(api) } else { Vec::new() }
+        if is_relevant { self.unscheduled_pods(api) } else { Vec::new() }
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
@@ -95,7 +110,8 @@ impl Controller for Scheduler {
                 return Ok(Requeue::At(earliest));
             }
         }
-        match choose_node(cluster, &pod, &mut self.tie_breaker) {
+        self.pods.update(cluster.api());
+        match choose_node(cluster, &self.pods, &pod, &mut self.tie_breaker) {
             Ok(choice) => bind_pod_or_select_pvc_node(cluster, &pod, &choice),
             Err(failure) => {
                 let marked = mark_unschedulable(cluster, &pod, &failure);
@@ -110,13 +126,6 @@ impl Controller for Scheduler {
     }
 }
 
-/// Returns the keys of unfinished pods that have no node.
-fn unscheduled_pods(api: &ApiServer) -> Vec<ObjectKey> {
-    let all = api.list(&PODS, None);
-    let waits = |pod: &&Arc<Value>| pods::node_name(pod).is_none() && !pods::is_finished(pod);
-    all.iter().filter(waits).map(|pod| ObjectKey::from_object(pod)).collect()
-}
-
 struct SchedulingDecision {
     node: String,
     unbound: Vec<VolumeChoice>,
@@ -124,6 +133,7 @@ struct SchedulingDecision {
 
 fn choose_node(
     cluster: &ControllerClient,
+    index: &PodIndex,
     pod: &Value,
     tie_breaker: &mut SmallRng,
 ) -> Result<SchedulingDecision, String> {
@@ -138,8 +148,8 @@ fn choose_node(
         return Err("no nodes available to schedule pods".to_owned());
     }
     let claims = fit::look_up_pod_pvcs(cluster, pod).map_err(|why| refused(&why))?;
-    let placed = pods_occupying_nodes(cluster, &nodes, pod);
-    let near = ScheduledPods::new(pod, &nodes, &placed);
+    let (placed, usage_by_node) = placed_pods_and_usage(cluster, index, &nodes, pod);
+    let near = ScheduledPods::new(pod, &nodes, &placed, &usage_by_node);
     let mut failures: BTreeMap<NodeFilterFailure, usize> = BTreeMap::new();
     let mut feasible: Vec<&Value> = Vec::new();
     for node in &nodes {
@@ -157,24 +167,31 @@ fn choose_node(
     Ok(SchedulingDecision { node: node.name().to_owned(), unbound: claims.choose_volumes(node) })
 }
 
-/// Returns every unfinished pod that is assigned to a node, with that node. The pod given as `except` is left out. An
-/// unscheduled pod counts as assigned if the scheduler has already selected a node for its PVCs.
-fn pods_occupying_nodes(
+/// Returns the pods on nodes that can affect where `pod` goes, and the usage of each node. An unscheduled pod counts if
+/// the scheduler has already selected a node for its PVCs.
+fn placed_pods_and_usage<'a>(
     cluster: &ControllerClient,
+    index: &'a PodIndex,
     nodes: &[Arc<Value>],
-    except: &Value,
-) -> Vec<PodWithNode> {
+    pod: &Value,
+) -> (Vec<PodWithNode>, Cow<'a, BTreeMap<String, NodeUsage>>) {
     let by_name: BTreeMap<&str, &Arc<Value>> =
         nodes.iter().map(|node| (node.name(), node)).collect();
-    let all = cluster.list(&PODS, None);
-    let others = all.into_iter().filter(|pod| !pods::is_finished(pod) && pod.uid() != except.uid());
-    let with_node = |pod: Arc<Value>| {
-        let awaited = || node_selected_for_pvcs(cluster, &pod);
-        let node = pods::node_name(&pod).map(str::to_owned).or_else(awaited)?;
-        let node = Arc::clone(by_name.get(node.as_str())?);
-        Some(PodWithNode { pod, node })
+    let on_node = |pod: &Arc<Value>, node: &str| {
+        Some(PodWithNode { pod: Arc::clone(pod), node: Arc::clone(by_name.get(node)?) })
     };
-    others.filter_map(with_node).collect()
+    let bound = index.bound_pods_related_to(pod).into_iter();
+    let mut placed: Vec<_> = bound.filter_map(|it| on_node(it, pods::node_name(it)?)).collect();
+    let mut usage_by_node = Cow::Borrowed(&index.usage_by_node);
+    for other in index.waiting.values() {
+        if let Some(node) =
+            node_selected_for_pvcs(cluster, other).filter(|_| other.uid() != pod.uid())
+        {
+            placed.extend(on_node(other, &node));
+            usage_by_node.to_mut().entry(node).or_default().add(&NodeUsage::of_pod(other));
+        }
+    }
+    (placed, usage_by_node)
 }
 
 fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<String> {

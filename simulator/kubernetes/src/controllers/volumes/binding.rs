@@ -40,6 +40,7 @@ pub(in crate::controllers) fn matching_volumes(
         let modes = volume.items("/spec/accessModes");
         (is_free(volume) || is_reserved_for(volume, claim))
             && !volume.is_terminating()
+            && (volume["spec"]["volumeMode"] == "Block") == (spec["volumeMode"] == "Block")
             && capacity(volume) >= parse_quantity(&spec["resources"]["requests"]["storage"])
             && claim.items("/spec/accessModes").iter().all(|it| modes.contains(it))
     });
