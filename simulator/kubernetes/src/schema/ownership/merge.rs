@@ -4,6 +4,8 @@
 //!
 //! List items that are in the request are ordered as in the request. The other items are ordered as in the live object.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 use super::{
@@ -13,6 +15,8 @@ use super::{
 use crate::schema::types::TypeNode;
 
 type KeyedItems<'a> = [(PathElement, &'a Value)];
+/// The indexes of a list's items, by their key. A live list can have a key several times.
+type Positions<'a> = BTreeMap<&'a PathElement, Vec<usize>>;
 
 pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
     merge_value(Some(live), Some(applied), node).unwrap_or(Value::Null)
@@ -51,21 +55,24 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
         return applied.or(live).cloned();
     }
     let item_type = node.list_item_type();
-    let merged = merged_order(&old, &new).into_iter().filter_map(|slot| match slot {
-        MergedItemSource::Live(i) => merge_value(Some(old[i].1), None, item_type),
-        MergedItemSource::Applied(i) => {
-            merge_value(find_sole_item_with_key(&old, &new[i].0), Some(new[i].1), item_type)
-        }
-    });
+    let old_positions = positions_by_key(&old);
+    let merged =
+        merged_order(&old, &new, &old_positions).into_iter().filter_map(|slot| match slot {
+            MergedItemSource::Live(i) => merge_value(Some(old[i].1), None, item_type),
+            MergedItemSource::Applied(i) => {
+                let sole_match = old_positions.get(&new[i].0).filter(|it| it.len() == 1);
+                merge_value(sole_match.map(|it| old[it[0]].1), Some(new[i].1), item_type)
+            }
+        });
     Some(Value::Array(merged.collect()))
 }
 
-fn find_sole_item_with_key<'a>(items: &KeyedItems<'a>, element: &PathElement) -> Option<&'a Value> {
-    let mut twins = items.iter().filter(|(other, _)| other == element);
-    match (twins.next(), twins.next()) {
-        (Some((_, item)), None) => Some(item),
-        _ => None,
+fn positions_by_key<'a>(items: &'a KeyedItems<'_>) -> Positions<'a> {
+    let mut positions = Positions::new();
+    for (index, (element, _)) in items.iter().enumerate() {
+        positions.entry(element).or_default().push(index);
     }
+    positions
 }
 
 enum MergedItemSource {
@@ -73,16 +80,17 @@ enum MergedItemSource {
     Applied(usize),
 }
 
-fn contains_element(items: &KeyedItems<'_>, element: &PathElement) -> bool {
-    items.iter().any(|(other, _)| other == element)
-}
-
 /// Decides the order of a list's items after server-side apply. `old` is the live list, and `new` is the applied list.
 ///
 /// The applied items keep their order. An item that is only in the live list stays in front of the next item that both
 /// lists contain. For example, applying `[a, b]` to `[x, a]` gives `[x, a, b]`.
-fn merged_order(old: &KeyedItems<'_>, new: &KeyedItems<'_>) -> Vec<MergedItemSource> {
-    let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
+fn merged_order(
+    old: &KeyedItems<'_>,
+    new: &KeyedItems<'_>,
+    old_positions: &Positions<'_>,
+) -> Vec<MergedItemSource> {
+    let new_positions = positions_by_key(new);
+    let mut shared = new.iter().map(|(e, _)| e).filter(|e| old_positions.contains_key(*e));
     let mut next_shared = shared.next();
     let mut slots = Vec::with_capacity(old.len() + new.len());
     let (mut i, mut j) = (0, 0);
@@ -95,7 +103,9 @@ fn merged_order(old: &KeyedItems<'_>, new: &KeyedItems<'_>) -> Vec<MergedItemSou
                 next_shared = shared.next();
                 continue;
             }
-            if contains_element(new, element) && next_shared.is_some_and(|next| next != element) {
+            if new_positions.contains_key(element)
+                && next_shared.is_some_and(|next| next != element)
+            {
                 // Skip a shared item that comes later in the configuration.
                 i += 1;
                 continue;
@@ -103,12 +113,12 @@ fn merged_order(old: &KeyedItems<'_>, new: &KeyedItems<'_>) -> Vec<MergedItemSou
         }
         if i < old.len() {
             let element = &old[i].0;
-            if !contains_element(new, element) {
+            if !new_positions.contains_key(element) {
                 slots.push(MergedItemSource::Live(i));
                 i += 1;
                 continue;
             }
-            if contains_element(&new[..j], element) {
+            if new_positions[element][0] < j {
                 i += 1;
             }
         }

@@ -3,6 +3,8 @@
 //! Each duplicate is reported once, at its second occurrence. Duplicates that existed before an update are reported
 //! too; the caller decides whether to ignore them.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 use super::{
@@ -54,13 +56,15 @@ fn find_duplicates(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<Fi
     }
 }
 
-fn item_key_fields(item: &Value, keys: &[String]) -> Value {
+pub(super) fn item_key_fields(item: &Value, keys: &[String]) -> Value {
     let fields = keys.iter().filter_map(|key| Some((key.clone(), item.get(key)?.clone())));
     Value::Object(fields.collect::<Map<_, _>>())
 }
 
 fn duplicate_item_errors(values: &[Value], path: &FieldPath) -> Vec<FieldError> {
-    let second = |i: usize| values[..i].iter().filter(|value| **value == values[i]).count() == 1;
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut second =
+        |i: usize| *counts.entry(values[i].to_string()).and_modify(|it| *it += 1).or_insert(1) == 2;
     (0..values.len())
         .filter(|i| second(*i))
         .map(|i| FieldError::new(&path.child_index(i), ErrorKind::Duplicate, values[i].clone(), ""))

@@ -76,8 +76,9 @@ fn evaluate_rules_recursively(
     }
     match value {
         Value::Array(items) => {
+            let find_old = correlation::index_old_list(old, context.types);
             for (i, item) in items.iter().enumerate() {
-                let old = correlation::find_old_list_item(old, item, context.types);
+                let old = find_old(item);
                 let items = context.rules.items.as_deref().zip(context.types.items.as_deref());
                 evaluate_rules_on_child(item, old, items, context.path.child_index(i), results);
             }

@@ -75,9 +75,10 @@ fn validate_without_ratcheting(
         Value::String(text) => schema.limits.check_string(text, path, &mut outcome),
         Value::Number(number) => schema.limits.check_number(number, path, &mut outcome),
         Value::Array(items) => {
+            let find_old = correlation::index_old_list(old, schema);
             for (i, item) in items.iter().enumerate() {
                 if let Some(below) = &schema.items {
-                    let old = correlation::find_old_list_item(old, item, schema);
+                    let old = find_old(item);
                     outcome.merge(validate_value(item, old, below, &path.child_index(i)));
                 }
             }
