@@ -160,17 +160,24 @@ async fn a_warning_beyond_ascii_keeps_the_status_code() {
     assert!(String::from_utf8_lossy(response.headers()["warning"].as_bytes()).contains("don’t"));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_busy_writer_does_not_starve_a_list_that_needs_conversion() {
-    let cluster = Cluster::start();
-    let convert = tower::service_fn(async |request: http::Request<Full<Bytes>>| {
-        let mut review: Value =
-            serde_json::from_slice(&request.collect().await?.to_bytes()).unwrap();
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let mut object = review["request"]["objects"][0].take();
-        object["apiVersion"] = review["request"]["desiredAPIVersion"].take();
-        review["response"] = json!({"uid": review["request"]["uid"], "result": {"status": "Success"}, "convertedObjects": [object]});
-        Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::from(review.to_string())))
+/// Defines the kind `Thing`, whose versions a slow webhook converts. Returns the number of objects in each call.
+fn define_converted_kind(cluster: &Cluster) -> Arc<Mutex<Vec<usize>>> {
+    let sizes = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&sizes);
+    let convert = tower::service_fn(move |request: http::Request<Full<Bytes>>| {
+        let seen = Arc::clone(&seen);
+        async move {
+            let mut review: Value =
+                serde_json::from_slice(&request.collect().await?.to_bytes()).unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let mut objects = review["request"]["objects"].as_array().unwrap().clone();
+            seen.lock().push(objects.len());
+            for object in &mut objects {
+                object["apiVersion"] = review["request"]["desiredAPIVersion"].clone();
+            }
+            review["response"] = json!({"uid": review["request"]["uid"], "result": {"status": "Success"}, "convertedObjects": objects});
+            Ok::<_, Infallible>(http::Response::new(Full::<Bytes>::from(review.to_string())))
+        }
     });
     cluster.register_webhook_service("default", "hook", convert);
     let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
@@ -183,6 +190,30 @@ async fn a_busy_writer_does_not_starve_a_list_that_needs_conversion() {
     });
     let metadata = json!({"name": "things.example.com"});
     cluster.apply_object(&json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": metadata, "spec": spec})).unwrap();
+    sizes
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_call_converts_a_list() {
+    let cluster = Cluster::start();
+    let sizes = define_converted_kind(&cluster);
+    for name in ["a", "b", "c"] {
+        cluster.apply(&format!("{{apiVersion: example.com/v1, kind: Thing, metadata: {{name: {name}}}, of: {name}}}")).unwrap();
+    }
+    let list = http::Request::get("/apis/example.com/v2/things").body(Vec::new()).unwrap();
+    let listed: Value = cluster.client().request(list).await.unwrap();
+    let last = &listed["items"][2];
+    assert_eq!(
+        [&last["apiVersion"], &last["metadata"]["name"], &last["of"]],
+        ["example.com/v2", "c", "c"]
+    );
+    assert_eq!(*sizes.lock(), [3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_writer_does_not_starve_a_list_that_needs_conversion() {
+    let cluster = Cluster::start();
+    define_converted_kind(&cluster);
     let write_forever = async {
         for count in 0..=u64::MAX {
             cluster.apply(&format!("{{apiVersion: example.com/v1, kind: Thing, metadata: {{name: a}}, count: {count}}}")).unwrap();

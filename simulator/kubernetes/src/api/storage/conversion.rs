@@ -7,7 +7,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::history::estimate_memory;
 use crate::api::{ApiResult, ApiServer, Resource};
+
+/// The size of the objects after which a conversion review is full. Its reply then stays below the limit on replies.
+const CONVERSION_BATCH_BYTES: usize = 4 << 20;
 
 impl ApiServer {
     /// Converts a stored object to the version and the current schema of `resource`.
@@ -27,15 +31,37 @@ impl ApiServer {
         self.convert(resource, (*stored).clone(), &resource.api_version()).map(Arc::new)
     }
 
-    /// Converts every object even after a failure, so that the request waits for all webhook calls at once.
+    /// Like [`Self::to_served_version`], but sends many objects to a conversion webhook in each call.
     pub(crate) fn all_to_served_version(
         &self,
         resource: &Resource,
         stored: &[Arc<Value>],
     ) -> ApiResult<Vec<Arc<Value>>> {
-        let results: Vec<_> =
-            stored.iter().map(|it| self.to_served_version(resource, it)).collect();
-        results.into_iter().collect()
+        let kind = self.registry.custom_kind(&resource.id);
+        let Some((kind, webhook)) = kind.zip(self.conversion_webhook(resource)) else {
+            return stored.iter().map(|it| self.to_served_version(resource, it)).collect();
+        };
+        let api_version = resource.api_version();
+        let is_unconverted = |object: &Value| object["apiVersion"] != api_version;
+        let mut objects: Vec<_> =
+            stored.iter().map(|it| kind.prune_and_default(Arc::clone(it))).collect();
+        let batches =
+            into_batches(objects.iter().map(AsRef::as_ref).filter(|it| is_unconverted(it)));
+        // Every batch is tried even after a failure, so that the request waits for all calls at once.
+        let results: Vec<_> = batches
+            .iter()
+            .map(|it| self.call_conversion_webhook(webhook, it, &api_version))
+            .collect();
+        let converted = results.into_iter().collect::<ApiResult<Vec<_>>>()?.into_iter().flatten();
+        for (object, mut converted) in
+            objects.iter_mut().filter(|it| is_unconverted(it)).zip(converted)
+        {
+            if let Some(version) = kind.version_of(&converted) {
+                version.schema.prune(&mut converted);
+            }
+            *object = Arc::new(converted);
+        }
+        Ok(objects)
     }
 
     /// Like [`Self::to_served_version`], for the in-process controllers, which read only the metadata of custom
@@ -89,7 +115,7 @@ impl ApiServer {
         };
         match kind.conversion_webhook() {
             Some(webhook) => {
-                object = self.call_conversion_webhook(webhook, &object, api_version)?
+                object = self.call_conversion_webhook(webhook, &[&object], api_version)?.remove(0);
             }
             None => object["apiVersion"] = api_version.into(),
         }
@@ -117,6 +143,21 @@ impl ApiServer {
     pub(crate) fn conversion_webhook(&self, resource: &Resource) -> Option<&Value> {
         self.registry.custom_kind(&resource.id)?.conversion_webhook()
     }
+}
+
+fn into_batches<'a>(objects: impl Iterator<Item = &'a Value>) -> Vec<Vec<&'a Value>> {
+    let (mut batches, mut bytes) = (Vec::<Vec<_>>::new(), 0);
+    for object in objects {
+        match batches.last_mut().filter(|_| bytes < CONVERSION_BATCH_BYTES) {
+            Some(batch) => batch.push(object),
+            None => {
+                batches.push(vec![object]);
+                bytes = 0;
+            }
+        }
+        bytes += estimate_memory(object);
+    }
+    batches
 }
 
 #[cfg(test)]

@@ -172,7 +172,7 @@ impl History {
 }
 
 /// Estimates the bytes that a parsed value occupies.
-pub(crate) fn estimate_memory(value: &Value) -> usize {
+pub(super) fn estimate_memory(value: &Value) -> usize {
     // A `BTreeMap` allocates room for eleven entries at a time.
     const MAP_NODE_BYTES: usize = 640;
     match value {

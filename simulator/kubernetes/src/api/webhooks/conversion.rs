@@ -1,4 +1,4 @@
-//! Converts custom resources between versions with their CRD's webhook, one object per call.
+//! Converts custom resources between versions with their CRD's webhook.
 //!
 //! Invariants: a webhook can change no metadata except labels and annotations.
 
@@ -32,19 +32,20 @@ impl ApiServer {
     pub(in crate::api) fn call_conversion_webhook(
         &self,
         webhook: &Value,
-        object: &Value,
+        objects: &[&Value],
         api_version: &str,
-    ) -> ApiResult<Value> {
+    ) -> ApiResult<Vec<Value>> {
+        let Some(object) = objects.first() else { return Ok(Vec::new()) };
         let review = json!({
             "kind": "ConversionReview",
             "apiVersion": review_api_version("apiextensions.k8s.io", webhook, "conversionReviewVersions"),
-            "request": {"desiredAPIVersion": api_version, "objects": [object]},
+            "request": {"desiredAPIVersion": api_version, "objects": objects},
         });
         let answer =
             self.ask_webhook("conversion", &webhook["clientConfig"], CONVERSION_TIMEOUT, review)?;
         answer
             .map_err(|it| it.to_string())
-            .and_then(|response| converted_object(&response, object, api_version))
+            .and_then(|response| converted_objects(&response, objects, api_version))
             .map_err(|why| {
                 let (from, kind) = (object.text("/apiVersion"), object.text("/kind"));
                 ApiError::new(
@@ -62,18 +63,18 @@ impl ApiServer {
 /// before the write therefore serves the response too.
 pub(super) fn identity_of_review(review: &Value) -> String {
     let mut request = review["request"].clone();
-    if let Some(object) = request.pointer_mut("/objects/0") {
+    for object in request.get_mut("objects").and_then(Value::as_array_mut).into_iter().flatten() {
         let kept = ["namespace", "name", "uid", "labels", "annotations"];
         metadata_mut(object).retain(|field, _| kept.contains(&field.as_str()));
     }
     request.to_string()
 }
 
-fn converted_object(
+fn converted_objects(
     response: &Value,
-    original: &Value,
+    originals: &[&Value],
     api_version: &str,
-) -> Result<Value, String> {
+) -> Result<Vec<Value>, String> {
     if response["result"]["status"] != "Success" {
         return Err(match response.text("/result/message") {
             "" => format!(
@@ -83,12 +84,21 @@ fn converted_object(
             message => message.to_owned(),
         });
     }
-    let [converted] = response.items("/convertedObjects") else {
-        return Err(format!(
-            "returned {} objects, expected 1",
-            response.items("/convertedObjects").len()
-        ));
-    };
+    let converted = response.items("/convertedObjects");
+    if converted.len() != originals.len() {
+        return Err(format!("returned {} objects, expected {}", converted.len(), originals.len()));
+    }
+    let pairs = converted.iter().zip(originals);
+    pairs
+        .map(|(converted, original)| with_original_metadata(converted, original, api_version))
+        .collect()
+}
+
+fn with_original_metadata(
+    converted: &Value,
+    original: &Value,
+    api_version: &str,
+) -> Result<Value, String> {
     let kept = ["/kind", "/metadata/name", "/metadata/namespace", "/metadata/uid"]
         .map(|it| (it, original.text(it)));
     for (pointer, expected) in kept.into_iter().chain([("/apiVersion", api_version)]) {

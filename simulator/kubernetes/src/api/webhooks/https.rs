@@ -6,7 +6,9 @@ use bytes::Bytes;
 use futures::StreamExt;
 use http::{Request, header};
 use http_body_util::{BodyStream, Full, StreamBody};
+use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
@@ -17,7 +19,7 @@ use rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
-use tokio::{net::TcpStream, sync::Semaphore};
+use tokio::{net::TcpStream, runtime::Runtime, sync::Semaphore};
 use tokio_rustls::TlsConnector;
 use tower::BoxError;
 
@@ -27,53 +29,109 @@ const UNKNOWN_AUTHORITY: &str = "x509: certificate signed by unknown authority. 
 
 /// Limits the calls of the whole process, because each holds several file descriptors. Other calls wait their turn.
 static CONNECTION_PERMITS: Semaphore = Semaphore::const_new(64);
+/// The open connections that no call uses, oldest first.
+static IDLE_CONNECTIONS: Mutex<Vec<Connection>> = Mutex::new(Vec::new());
+const MAX_IDLE_CONNECTIONS: usize = 16;
+
+/// Everything that a handshake has verified, so that only an equal call can reuse its connection.
+#[derive(PartialEq, Eq)]
+struct Peer {
+    address: (String, u16),
+    name: String,
+    ca_bundle: Vec<u8>,
+}
+
+/// A connection, with the runtime that drives it during a call.
+struct Connection {
+    peer: Peer,
+    runtime: Runtime,
+    sender: Option<Sender>,
+}
+
+type Sender = SendRequest<Full<Bytes>>;
 
 /// Sends `request` to `address`. The call has its own thread and runtime, because a test's paused clock would jump to
 /// the timeout while the call waits for the network.
 pub(super) async fn post(
     address: (String, u16),
     ca_bundle: Vec<u8>,
-    request: Request<Full<Bytes>>,
+    mut request: Request<Full<Bytes>>,
     timeout: Duration,
 ) -> HttpResult {
-    let permit = CONNECTION_PERMITS.acquire().await?;
-    let call = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let reply = runtime.block_on(async {
-            tokio::time::timeout(timeout, connect_and_send(address, &ca_bundle, request)).await
-        });
-        // A name lookup cannot be cancelled.
-        runtime.shutdown_background();
-        reply.unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.into()))
-    });
-    call.await?
-}
-
-async fn connect_and_send(
-    (host, port): (String, u16),
-    ca_bundle: &[u8],
-    mut request: Request<Full<Bytes>>,
-) -> HttpResult {
     let url = request.uri().clone();
-    let name =
-        ServerName::try_from(url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned())?;
-    let stream = TcpStream::connect((host.as_str(), port)).await;
-    let stream = stream.map_err(|it| format!("dial tcp {host}:{port}: connect: {}", it.kind()))?;
-    stream.set_nodelay(true)?;
-    let stream = TlsConnector::from(client_config(ca_bundle)?).connect(name, stream).await;
-    let stream = stream.map_err(|it| describe_handshake_error(&it))?;
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
+    let name = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     request
         .headers_mut()
         .insert(header::HOST, url.authority().map_or("", |it| it.as_str()).parse()?);
     *request.uri_mut() = url.path_and_query().map_or("/", |it| it.as_str()).parse()?;
+    let permit = CONNECTION_PERMITS.acquire().await?;
+    let call = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        let mut connection = take_connection(Peer { address, name, ca_bundle })?;
+        let Connection { peer, runtime, sender } = &mut connection;
+        let reply = runtime
+            .block_on(async { tokio::time::timeout(timeout, send(peer, sender, request)).await });
+        let reply = reply.unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.into()));
+        if reply.is_ok() {
+            keep_connection(connection);
+        } else {
+            // A name lookup cannot be cancelled.
+            connection.runtime.shutdown_background();
+        }
+        reply
+    });
+    call.await?
+}
+
+fn take_connection(peer: Peer) -> io::Result<Connection> {
+    let mut idle = IDLE_CONNECTIONS.lock();
+    if let Some(index) = idle.iter().rposition(|it| it.peer == peer) {
+        return Ok(idle.remove(index));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    Ok(Connection { peer, runtime, sender: None })
+}
+
+fn keep_connection(connection: Connection) {
+    let mut idle = IDLE_CONNECTIONS.lock();
+    idle.push(connection);
+    if idle.len() > MAX_IDLE_CONNECTIONS {
+        idle.remove(0).runtime.shutdown_background();
+    }
+}
+
+async fn send(
+    peer: &Peer,
+    sender: &mut Option<Sender>,
+    request: Request<Full<Bytes>>,
+) -> HttpResult {
+    // Only an attempt reveals that the server has closed an idle connection.
+    let reply = if let Some(open) = sender
+        && open.ready().await.is_ok()
+        && let Ok(reply) = open.send_request(request.clone()).await
+    {
+        reply
+    } else {
+        sender.insert(connect(peer).await?).send_request(request).await?
+    };
     // Like Go, accept a body that ends without TLS's close_notify, as Python's does. A truncated body is not valid JSON.
     let until_error =
         |body| StreamBody::new(BodyStream::new(body).take_while(|it| ready(it.is_ok())));
-    collect_reply(sender.send_request(request).await?.map(until_error)).await
+    collect_reply(reply.map(until_error)).await
+}
+
+async fn connect(
+    Peer { address: (host, port), name, ca_bundle }: &Peer,
+) -> Result<Sender, BoxError> {
+    let name = ServerName::try_from(name.clone())?;
+    let stream = TcpStream::connect((host.as_str(), *port)).await;
+    let stream = stream.map_err(|it| format!("dial tcp {host}:{port}: connect: {}", it.kind()))?;
+    stream.set_nodelay(true)?;
+    let stream = TlsConnector::from(client_config(ca_bundle)?).connect(name, stream).await;
+    let stream = stream.map_err(|it| describe_handshake_error(&it))?;
+    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    Ok(sender)
 }
 
 fn describe_handshake_error(error: &io::Error) -> String {
