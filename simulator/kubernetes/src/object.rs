@@ -1,7 +1,7 @@
 //! Accessors for the metadata, owner references and conditions of Kubernetes objects stored as JSON. Missing fields
 //! read as empty.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
 use crate::api::condition;
@@ -171,9 +171,17 @@ pub(crate) fn timestamp_to_json(time: Timestamp) -> Value {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
 }
 
+/// Parses a timestamp. A time after the year 9000 reads as that year, so that adding a duration cannot overflow.
 #[must_use]
 pub fn timestamp_from_json(value: &Value) -> Option<Timestamp> {
-    value.as_str()?.parse().ok()
+    const LATEST: Timestamp = Timestamp::constant(221_845_392_000, 0);
+    Some(value.as_str()?.parse::<Timestamp>().ok()?.min(LATEST))
+}
+
+/// Converts a field's number of seconds. Like Go's `Duration`, the result is at most 292 years.
+pub(crate) fn duration_from_seconds(seconds: i64) -> SignedDuration {
+    const MAX_SECONDS: i64 = i64::MAX / 1_000_000_000;
+    SignedDuration::from_secs(seconds.clamp(-MAX_SECONDS, MAX_SECONDS))
 }
 
 #[must_use]

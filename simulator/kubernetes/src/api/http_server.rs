@@ -3,10 +3,13 @@
 //! Invariants: the state machine is locked for one request at a time, never while waiting. A failed connection or
 //! request does not affect others.
 
-use std::{convert::Infallible, fmt::Write, io, pin::Pin, sync::Arc};
+use std::{
+    convert::Infallible, fmt::Write, io, panic::AssertUnwindSafe, pin::Pin, sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream::FuturesUnordered};
+use futures::{FutureExt, Stream, StreamExt, stream::FuturesUnordered};
 use http::{Response, StatusCode};
 use http_body_util::{BodyExt, Either, Full, Limited, StreamBody};
 use hyper::{
@@ -27,6 +30,10 @@ use super::{
         response::Reply,
     },
 };
+
+/// The error numbers `ENFILE` and `EMFILE`. They pass once some connections have closed.
+const OUT_OF_FILE_DESCRIPTORS: [Option<i32>; 2] = [Some(23), Some(24)];
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 type WatchEventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;
 type ResponseBody = Either<Full<Bytes>, StreamBody<WatchEventStream>>;
@@ -83,6 +90,12 @@ async fn accept_connections<F: Future<Output = io::Result<(ByteStream, ClientIde
             biased;
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => connections.push(server.serve_connection(handshake(stream))),
+                Err(error) if OUT_OF_FILE_DESCRIPTORS.contains(&error.raw_os_error()) => {
+                    let closed = tokio::time::timeout(ACCEPT_RETRY_DELAY, connections.next()).await;
+                    if closed == Ok(None) {
+                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                    }
+                }
                 Err(error) => {
                     server.trace.record("api", format_args!("failed to accept a connection: {error}"));
                     break;
@@ -106,8 +119,10 @@ impl HttpServer {
             self.handle_request(request)
         });
         let mut builder = http1::Builder::new();
-        let _ =
-            builder.auto_date_header(false).serve_connection(TokioIo::new(stream), service).await;
+        let connection =
+            builder.auto_date_header(false).serve_connection(TokioIo::new(stream), service);
+        // All connections share one task, which a panic in a watch would end.
+        let _ = AssertUnwindSafe(connection).catch_unwind().await;
     }
 
     /// Reads and answers one HTTP request. Fails if the body is truncated; the server then closes the connection

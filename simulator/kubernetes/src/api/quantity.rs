@@ -85,11 +85,11 @@ impl ParsedQuantity {
 
     pub(super) fn plus(self, other: Self) -> Self {
         let like = if self.nanos == 0 { other } else { self };
-        Self { nanos: self.nanos + other.nanos, ..like }
+        Self { nanos: self.nanos.saturating_add(other.nanos), ..like }
     }
 
     pub(super) fn minus(self, other: Self) -> Self {
-        self.plus(Self { nanos: -other.nanos, ..other })
+        self.plus(Self { nanos: other.nanos.saturating_neg(), ..other })
     }
 }
 

@@ -13,7 +13,10 @@ use serde_json::{Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Meta, ObjectKey, timestamp_from_json, timestamp_to_json, with_conditions},
+    object::{
+        Meta, ObjectKey, duration_from_seconds, timestamp_from_json, timestamp_to_json,
+        with_conditions,
+    },
     pods,
     queue::{Controller, Requeue},
     scheduler::tolerations::{self, TolerationPeriod},
@@ -279,7 +282,7 @@ fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Times
         match tolerations::no_execute_toleration_period(pod, taint) {
             TolerationPeriod::Forever => None,
             TolerationPeriod::Never => Some(since),
-            TolerationPeriod::Seconds(seconds) => Some(since + SignedDuration::from_secs(seconds)),
+            TolerationPeriod::Seconds(seconds) => Some(since + duration_from_seconds(seconds)),
         }
     });
     times.min()

@@ -16,6 +16,11 @@ use crate::{
     controllers::object::Meta,
 };
 
+/// Linux starts no program with a longer argument or variable.
+const MAX_STRING_BYTES: usize = 128 << 10;
+/// The most that Linux allows for a program's arguments and environment.
+const MAX_TOTAL_BYTES: usize = 6 << 20;
+
 /// An error in a container's configuration, reported as `CreateContainerConfigError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ContainerConfigError {
@@ -36,6 +41,22 @@ pub(crate) enum ContainerConfigError {
     },
     #[error("not modelled: {0}")]
     NotModelled(String),
+    #[error(
+        "argument list too long: a value may expand to {MAX_STRING_BYTES} bytes, and the environment or the \
+         arguments to {MAX_TOTAL_BYTES}. Pass large data in a volume"
+    )]
+    TooLong,
+}
+
+/// The bytes that an environment or a list of arguments has so far.
+#[derive(Default)]
+struct TotalSize(usize);
+
+impl TotalSize {
+    fn add(&mut self, bytes: usize) -> Result<(), ContainerConfigError> {
+        self.0 += bytes;
+        if self.0 > MAX_TOTAL_BYTES { Err(ContainerConfigError::TooLong) } else { Ok(()) }
+    }
 }
 
 /// The pod and host IPs that the downward API exposes.
@@ -57,12 +78,16 @@ pub(crate) fn resolve_env(
     addresses: &PodAddresses,
 ) -> Result<BTreeMap<String, String>, ContainerConfigError> {
     let mut all = service_link_env_vars(api, pod);
+    let mut total = TotalSize::default();
     for source in container.items("/envFrom") {
-        all.extend(resolve_env_from(api, pod, source)?);
+        let variables = resolve_env_from(api, pod, source)?;
+        total.add(variables.iter().map(|(name, value)| name.len() + value.len()).sum())?;
+        all.extend(variables);
     }
     let mut own = BTreeMap::new();
     for variable in container.items("/env") {
         if let Some(value) = resolve_env_var(api, pod, variable, addresses, &own)? {
+            total.add(value.len())?;
             own.insert(variable.text("/name").to_owned(), value);
         }
     }
@@ -70,19 +95,25 @@ pub(crate) fn resolve_env(
     Ok(all)
 }
 
-#[must_use]
 pub(crate) fn expand_arguments(
     container: &Value,
     field: &str,
     variables: &BTreeMap<String, String>,
-) -> Vec<String> {
+) -> Result<Vec<String>, ContainerConfigError> {
     let listed = container[field].as_array().map_or(&[][..], Vec::as_slice);
-    listed.iter().filter_map(Value::as_str).map(|text| expand_variables(text, variables)).collect()
+    let mut total = TotalSize::default();
+    let expanded = listed.iter().filter_map(Value::as_str).map(|text| {
+        let argument = expand_variables(text, variables)?;
+        total.add(argument.len()).map(|()| argument)
+    });
+    expanded.collect()
 }
 
 /// Replaces each `$(NAME)` with its value. `$$` escapes a dollar sign; unknown names are kept.
-#[must_use]
-pub(crate) fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
+pub(crate) fn expand_variables(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+) -> Result<String, ContainerConfigError> {
     let mut expanded = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(dollar) = rest.find('$') {
@@ -93,6 +124,9 @@ pub(crate) fn expand_variables(text: &str, variables: &BTreeMap<String, String>)
             rest = after;
         } else if let Some((name, after)) = split_variable_reference(rest) {
             match variables.get(name) {
+                Some(value) if expanded.len() + value.len() > MAX_STRING_BYTES => {
+                    return Err(ContainerConfigError::TooLong);
+                }
                 Some(value) => expanded.push_str(value),
                 None => expanded.push_str(&format!("$({name})")),
             }
@@ -102,7 +136,7 @@ pub(crate) fn expand_variables(text: &str, variables: &BTreeMap<String, String>)
         }
     }
     expanded.push_str(rest);
-    expanded
+    Ok(expanded)
 }
 
 fn split_variable_reference(text: &str) -> Option<(&str, &str)> {
@@ -118,7 +152,7 @@ fn resolve_env_var(
 ) -> Result<Option<String>, ContainerConfigError> {
     let from = &variable["valueFrom"];
     if from.is_null() {
-        return Ok(Some(expand_variables(variable.text("/value"), earlier)));
+        return expand_variables(variable.text("/value"), earlier).map(Some);
     }
     if let Some(path) = from["fieldRef"]["fieldPath"].as_str() {
         return resolve_field_ref(pod, path, addresses).map(Some);
@@ -285,7 +319,7 @@ mod tests {
             ("$(POD", "$(POD"),
             ("$POD", "$POD"),
         ] {
-            assert_eq!(expand_variables(text, &variables), expanded);
+            assert_eq!(expand_variables(text, &variables).unwrap(), expanded);
         }
     }
 

@@ -17,7 +17,7 @@ use super::{
     termination, volumes,
 };
 use crate::{
-    controllers::object::Meta,
+    controllers::object::{Meta, duration_from_seconds},
     runtime::{Container, ContainerId, Signal, StartFailed},
 };
 
@@ -192,11 +192,13 @@ impl PodWorker {
             self.warn_not_modelled(why, context);
         }
         let env = env.map_err(|why| why.to_string())?;
+        let expand =
+            |field| environment::expand_arguments(spec, field, &env).map_err(|why| why.to_string());
         Ok(Container {
             name: spec.text("/name").to_owned(),
             image: spec.text("/image").to_owned(),
-            command: environment::expand_arguments(spec, "command", &env),
-            args: environment::expand_arguments(spec, "args", &env),
+            command: expand("command")?,
+            args: expand("args")?,
             mounts: volumes::container_mounts_with_env(spec, &self.volumes, &env)?,
             env,
         })
@@ -349,8 +351,7 @@ impl PodWorker {
             Some("Never") => "",
             _ => ", will be restarted",
         };
-        let grace =
-            probe_grace_seconds.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
+        let grace = probe_grace_seconds.map_or_else(|| self.grace_period(), duration_from_seconds);
         let container = &mut self.containers[index];
         let probe = probe_kind.display_name().to_lowercase();
         let message = format!("Container {} failed {probe} probe{again}", container.name);

@@ -11,7 +11,7 @@ use super::{
     pod_context::PodSyncContext,
 };
 use crate::{
-    controllers::object::Meta,
+    controllers::object::{Meta, duration_from_seconds},
     runtime::{ContainerId, Signal},
 };
 
@@ -55,7 +55,7 @@ impl PodWorker {
     pub(super) fn grace_period(&self) -> SignedDuration {
         let given = self.pod["metadata"]["deletionGracePeriodSeconds"].as_i64();
         let own = self.pod["spec"]["terminationGracePeriodSeconds"].as_i64();
-        SignedDuration::from_secs(given.or(own).unwrap_or(30)).max(MIN_GRACE_PERIOD)
+        duration_from_seconds(given.or(own).unwrap_or(30)).max(MIN_GRACE_PERIOD)
     }
 
     pub(super) fn remove_sandbox_and_delete_pod(&mut self, context: &mut PodSyncContext) {
@@ -106,5 +106,5 @@ pub(super) fn terminate_container(
 fn pre_stop_sleep_duration(pod: &Value, container: &str) -> Option<SignedDuration> {
     let spec = pod.items("/spec/containers").iter().find(|it| it["name"] == container)?;
     let seconds = spec["lifecycle"]["preStop"]["sleep"]["seconds"].as_i64()?;
-    (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then(|| SignedDuration::from_secs(seconds))
+    (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then(|| duration_from_seconds(seconds))
 }

@@ -87,7 +87,9 @@ pub(super) fn container_mounts_with_env(
         let Some(volume) = volumes.get(mount.text("/name")) else { continue };
         let path = mount.text("/mountPath").trim_end_matches('/');
         let sub_path = match mount["subPathExpr"].as_str() {
-            Some(expression) => expand_variables(expression, variables),
+            Some(expression) => {
+                expand_variables(expression, variables).map_err(|why| why.to_string())?
+            }
             None => mount.text("/subPath").to_owned(),
         };
         match (sub_path.as_str(), volume) {

@@ -9,6 +9,7 @@ mod guide;
 mod guide_example;
 mod kinds;
 mod lifecycle;
+mod limits;
 mod manifests;
 mod pods;
 mod rbac;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::update::is_ready_for_final_deletion;
@@ -14,7 +14,7 @@ use crate::{
         ApiError, ApiResult, ApiServer, DeleteOptions, Propagation, Resource, metadata,
         write_options::WriteContext,
     },
-    object::Meta,
+    object::{Meta, duration_from_seconds},
 };
 
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
@@ -142,7 +142,7 @@ fn mark_for_deletion(
     let grace = resource.rules.grace.map_or(0, |grace| grace(object, grace_seconds));
     let generation = object.generation();
     let metadata = metadata::metadata_mut(object);
-    let end = now + SignedDuration::from_secs(grace);
+    let end = now + duration_from_seconds(grace);
     metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
     if let Some(mark) = resource.rules.mark {
         mark(now, object);
@@ -164,7 +164,7 @@ fn shorten_grace_period(now: Timestamp, object: &mut Value, grace_seconds: Optio
     if grace_seconds >= given {
         return;
     }
-    let mut end = end - SignedDuration::from_secs(given - grace_seconds);
+    let mut end = end - duration_from_seconds(given) + duration_from_seconds(grace_seconds);
     if end < now {
         end = now;
         grace_seconds = grace_seconds.min(1);

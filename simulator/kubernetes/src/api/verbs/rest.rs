@@ -2,7 +2,10 @@
 //!
 //! Invariants: every request gets a response, and a rejected request changes nothing.
 
-use std::sync::Arc;
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
 
 use http::{HeaderValue, Method, header::CONTENT_TYPE};
 use jiff::Timestamp;
@@ -122,6 +125,17 @@ impl ApiServer {
 
     /// Runs a request until it ends or needs a webhook's answer. See the `webhooks` module.
     pub(crate) fn attempt_request(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
+        // A handler stores an object as its last step, so a panic leaves no partial write.
+        catch_unwind(AssertUnwindSafe(|| self.respond(now, request))).unwrap_or_else(|panic| {
+            let message = panic.downcast_ref::<String>().map(String::as_str);
+            let message = message.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+            let why =
+                format!("the request handler panicked, which is a bug in the simulator: {message}");
+            ApiResponse::Reply(ApiError::internal(why).into())
+        })
+    }
+
+    fn respond(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
         let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
         let query = Query::parse(request.uri().query());

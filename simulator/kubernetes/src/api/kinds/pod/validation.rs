@@ -47,6 +47,7 @@ pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
         for (index, container) in array_items(&spec[list]).enumerate() {
             let field_path = format!("{field_path}.{list}[{index}]");
             check_container(container, &field_path, &volumes, &mut seen, &mut causes);
+            check_sleep_hooks(container, spec, &field_path, &mut causes);
         }
     }
     if spec["resources"].is_object() {
@@ -118,6 +119,28 @@ fn check_container<'a>(
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if container[name].is_object() {
             check_probe(&container[name], &format!("{field_path}.{name}"), name, causes);
+        }
+    }
+}
+
+fn check_sleep_hooks(
+    container: &Value,
+    spec: &Value,
+    field_path: &str,
+    causes: &mut Vec<StatusCause>,
+) {
+    let Some(grace) = spec["terminationGracePeriodSeconds"].as_i64() else { return };
+    for hook in ["postStart", "preStop"] {
+        let seconds = container["lifecycle"][hook]["sleep"]["seconds"].as_i64();
+        if let Some(seconds) = seconds.filter(|it| !(0..=grace).contains(it)) {
+            let why = format!(
+                "must be non-negative and less than terminationGracePeriodSeconds ({grace})"
+            );
+            causes.push(StatusCause::invalid(
+                format!("{field_path}.lifecycle.{hook}.sleep"),
+                seconds,
+                why,
+            ));
         }
     }
 }

@@ -1,0 +1,72 @@
+//! Requests with extreme values, after which the cluster must keep working.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::{Api, api::Patch};
+use serde_json::{Value, json};
+use simulator_kubernetes::{
+    Cluster,
+    api::{ApiResponse, ApiServer, resource::PODS},
+};
+
+fn pod(name: &str, mut spec: Value, mut container: Value) -> Value {
+    (container["name"], container["image"]) = (json!("c"), json!("app"));
+    spec["containers"] = json!([container]);
+    let metadata = json!({"namespace": "default", "name": name});
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+}
+
+async fn create_and_wait(cluster: &Cluster, pod: &Value, pointer: &str, expected: &str) {
+    cluster.apply_object(pod).unwrap();
+    let has_value = |it: &Pod| json!(it.status).pointer(pointer) == Some(&json!(expected));
+    let pods = Api::default_namespaced(cluster.client());
+    cluster.wait_for(&pods, pod["metadata"]["name"].as_str().unwrap(), has_value).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_longest_periods_and_the_latest_times_stop_no_controller() {
+    let cluster = Cluster::start();
+    let toleration =
+        json!({"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": i64::MAX});
+    let spec = json!({"nodeName": "node-1", "terminationGracePeriodSeconds": i64::MAX, "tolerations": [toleration]});
+    let hook = json!({"lifecycle": {"preStop": {"sleep": {"seconds": i64::MAX}}}});
+    create_and_wait(&cluster, &pod("slow", spec, hook), "/phase", "Running").await;
+    let taint = json!({"key": "a", "effect": "NoExecute", "timeAdded": "9999-12-01T00:00:00Z"});
+    let taint = Patch::Merge(json!({"spec": {"taints": [taint]}}));
+    Api::<Node>::all(cluster.client()).patch("node-1", &Default::default(), &taint).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+
+    let pods = Api::<Pod>::default_namespaced(cluster.client());
+    pods.delete("slow", &Default::default()).await.unwrap();
+    create_and_wait(&cluster, &pod("next", json!({}), json!({})), "/phase", "Running").await;
+    assert!(pods.get("slow").await.unwrap().metadata.deletion_timestamp.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn variables_that_double_in_size_block_only_their_container() {
+    let doubled = (1..26)
+        .map(|it| json!({"name": format!("V{it}"), "value": format!("$(V{0})$(V{0})", it - 1)}));
+    let env: Vec<Value> =
+        [json!({"name": "V0", "value": "a"})].into_iter().chain(doubled).collect();
+    let pod = pod("a", json!({}), json!({"env": env}));
+    let reason = "/containerStatuses/0/state/waiting/reason";
+    create_and_wait(&Cluster::start(), &pod, reason, "CreateContainerConfigError").await;
+}
+
+#[test]
+fn a_panic_in_a_handler_is_an_internal_error() {
+    let (mut api, now) = (ApiServer::new(1), Timestamp::UNIX_EPOCH);
+    api.create(now, "test", &PODS, pod("a", json!({"nodeName": "n"}), json!({}))).unwrap();
+    api.set_log_source(Box::new(|_| panic!("no logs")));
+    for (subresource, code, text) in [("/log", 500, "no logs"), ("", 200, "Pending")] {
+        let request = http::Request::get(format!("/api/v1/namespaces/default/pods/a{subresource}"));
+        let ApiResponse::Reply(reply) = api.handle(now, &request.body(Default::default()).unwrap())
+        else {
+            panic!("expected a reply");
+        };
+        assert_eq!(reply.code, code);
+        assert!(reply.json_body().to_string().contains(text));
+    }
+}
