@@ -152,7 +152,7 @@ fn a_request_that_breaks_off_gets_no_answer_and_ends_nothing_else() {
     let half = "POST /api/v1/namespaces/default/configmaps HTTP/1.1\r\nHost: x\r\n\
                 Content-Length: 500\r\n\r\n{";
     assert_eq!(ask(half, true), "");
-    let whole = "GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let whole = "GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     assert!(ask(whole, false).starts_with("HTTP/1.1 200 OK"));
 }
 

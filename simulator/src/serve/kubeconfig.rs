@@ -4,6 +4,7 @@ use std::{
     fs,
     io::{self, Write as _},
     net::{SocketAddr, TcpStream},
+    os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -16,6 +17,9 @@ use crate::checksum::{is_unedited, with_checksum_line};
 
 /// The first line of every generated file.
 pub(super) const GENERATED_FILE_HEADER: &str = "# Written by `simulator serve`.";
+
+/// A kubeconfig can contain an administrator's key.
+const OWNER_ONLY_MODE: u32 = 0o600;
 
 const SERVER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -59,7 +63,19 @@ pub(super) fn write_kubeconfig(
     if has_only_copy_of_key && is_used_by_other_server(path, address) {
         return Err(failed(io::Error::other("another running simulator uses the file")));
     }
-    fs::write(path, render_kubeconfig(address, certificates)).map_err(failed)
+    let write = || {
+        let mut file = private_file().create(true).truncate(true).open(path)?;
+        // The mode of `open` does not apply to a file that an earlier run has left.
+        file.set_permissions(fs::Permissions::from_mode(OWNER_ONLY_MODE))?;
+        file.write_all(render_kubeconfig(address, certificates).as_bytes())
+    };
+    write().map_err(failed)
+}
+
+fn private_file() -> fs::OpenOptions {
+    let mut options = fs::File::options();
+    options.write(true).mode(OWNER_ONLY_MODE);
+    options
 }
 
 pub(crate) fn remove_generated_kubeconfig(path: &Path) {
@@ -83,7 +99,7 @@ impl TemporaryKubeconfig {
         }
         let mut draft = path.as_os_str().to_owned();
         draft.push(format!(".{}.tmp", address.port()));
-        let mut file = fs::File::create_new(&draft).map_err(failed)?;
+        let mut file = private_file().create_new(true).open(&draft).map_err(failed)?;
         let written = file.write_all(render_kubeconfig(address, None).as_bytes());
         if let Err(error) = written.and_then(|()| fs::rename(&draft, path)) {
             let _ = fs::remove_file(&draft);

@@ -22,7 +22,10 @@ use std::{
 };
 
 use jiff::Timestamp;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::oneshot,
+};
 
 pub use self::{
     envtest::{EnvtestError, EnvtestProgram, write_envtest_assets},
@@ -38,7 +41,7 @@ use self::{etcd::StandaloneEtcdClusters, hosts::HostsFile, tls::GeneratedCertifi
 use crate::{
     clock::Clock,
     determinism::Seed,
-    kubernetes::api::ApiServer,
+    kubernetes::api,
     net::{LoopbackNet, RealListener, Resolve},
     runtime::is_meant_as_etcd,
     trace::Trace,
@@ -132,7 +135,9 @@ pub async fn serve_with_features(
     let address = listener.address().map_err(listen_failed)?;
 
     let (sim, mut clusters) = start_world(options).await.map_err(ServeError::World)?;
-    let certificates = serve_api(&sim, listener, features.tls).map_err(ServeError::World)?;
+    let (api_alive, mut api_ended) = oneshot::channel();
+    let certificates =
+        serve_api(&sim, listener, features.tls, api_alive).map_err(ServeError::World)?;
     let mut hosts = features.hosts_file.as_deref().map(HostsFile::create).transpose()?;
     kubeconfig::write_kubeconfig(&options.kubeconfig, address, certificates.as_ref())?;
     let url = format!("{}://{address}", if features.tls { "https" } else { "http" });
@@ -144,6 +149,7 @@ pub async fn serve_with_features(
             _ = interrupt.recv() => break,
             _ = terminate.recv() => break,
             () = sim.world.wait_for_control_plane_crash() => return Err(ServeError::Broken),
+            _ = &mut api_ended => return Err(ServeError::Broken),
             member = clusters.wait_for_next_member_exit() => {
                 let message = member.exit.last_words.last().cloned().unwrap_or_default();
                 let _ = writeln!(out, "{} exited with code {}: {message}", member.name, member.exit.code);
@@ -164,29 +170,31 @@ pub async fn serve_with_features(
     Ok(())
 }
 
-/// Starts to serve the world's API on `listener`. Returns the new certificates if it does so over TLS.
+/// Starts to serve the world's API on `listener`, and drops `alive` if that ends. Returns the new certificates if it
+/// serves TLS.
 fn serve_api(
     sim: &SimWorld,
     listener: RealListener,
     uses_tls: bool,
+    alive: oneshot::Sender<()>,
 ) -> io::Result<Option<GeneratedCertificates>> {
-    let world = &sim.world;
-    if !uses_tls {
-        world.serve_api_on_listener(Box::new(listener));
-        return Ok(None);
-    }
+    let (world, ip) = (&sim.world, listener.address()?.ip());
     let certificates =
-        GeneratedCertificates::new(listener.address()?.ip()).map_err(io::Error::other)?;
-    let acceptor = tls::tls_acceptor(&certificates.server, &certificates.ca)?;
-    let serving = tls::serve_api_over_tls(
-        world.api_server_state(),
-        Box::new(listener),
-        acceptor,
-        *world.clock(),
-        world.trace().clone(),
-    );
+        uses_tls.then(|| GeneratedCertificates::new(ip)).transpose().map_err(io::Error::other)?;
+    let acceptor =
+        certificates.as_ref().map(|it| tls::tls_acceptor(&it.server, &it.ca)).transpose()?;
+    let (state, clock, trace) = (world.api_server_state(), *world.clock(), world.trace().clone());
+    let serving = async move {
+        let (_alive, listener) = (alive, Box::new(listener));
+        match acceptor {
+            Some(acceptor) => {
+                tls::serve_api_over_tls(state, listener, acceptor, clock, trace).await
+            }
+            None => api::serve(state, listener, clock, trace).await,
+        }
+    };
     world.net().spawn(world.api_server_host(), Box::pin(serving));
-    Ok(Some(certificates))
+    Ok(certificates)
 }
 
 async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, StandaloneEtcdClusters)> {
@@ -198,7 +206,10 @@ async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, Standalone
     let world = WorldOptions { nodes: options.nodes, ..WorldOptions::new(Seed(options.seed)) };
     let sim = SimWorld::start_on_platform(platform.clone(), world, Vec::new()).await?;
     sim.pods.set_stub_images(|image| image != OPERATOR_IMAGE && !is_meant_as_etcd(image));
-    sim.world.with_api_server_state(ApiServer::allow_webhook_connections);
+    sim.world.with_api_server_state(|api| {
+        api.allow_webhook_connections();
+        api.options_mut().rejects_web_pages = true;
+    });
     let resolver: Arc<dyn Resolve> = Arc::new(sim.world.resolver().clone());
     let seed = Seed(options.seed).derive("etcd clusters");
     let clusters = StandaloneEtcdClusters::start(&platform, &resolver, seed, &options.etcd)?;

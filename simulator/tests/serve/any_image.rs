@@ -1,6 +1,6 @@
 //! `simulator serve --tls` with pods of other images than etcd.
 
-use std::time::Duration;
+use std::{os::unix::fs::PermissionsExt, time::Duration};
 
 use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::{
@@ -81,5 +81,23 @@ async fn over_tls_a_client_without_a_certificate_is_anonymous() {
         let client = Client::try_from(config.clone()).expect("a client");
         let error = Api::<Pod>::default_namespaced(client).get("a").await.expect_err("a denial");
         assert!(error.to_string().contains(r#"User "system:anonymous" cannot"#), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn other_users_cannot_read_the_kubeconfig_and_web_pages_are_rejected() {
+    let serving = Serving::start("private", &[]);
+    let mode = serving.kubeconfig.metadata().expect("a kubeconfig").permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    let client = serving.client().await;
+    for (header, value, code) in [
+        ("host", "localhost:6443", 200),
+        ("host", "[::1]:6443", 200),
+        ("host", "localhost.example.org:6443", 403),
+        ("origin", "http://example.org", 403),
+    ] {
+        let request = http::Request::get("/version").header(header, value).body(Vec::new().into());
+        let response = client.send(request.expect("a request")).await.expect("a response");
+        assert_eq!(response.status(), code, "{value}");
     }
 }

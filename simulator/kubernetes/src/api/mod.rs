@@ -11,7 +11,7 @@
 //! | what describes a resource type | `kind_definition`, `resource_type`, `object_errors` |
 //! | the resource types and their admission | `kinds`, [`resource`], `admission`, `custom`, `registry` |
 //! | encodings and documents | `wire` |
-//! | authorization, and calls to other servers | `rbac`, `webhooks` |
+//! | authorization, and calls to other servers | `rbac`, `web_pages`, `webhooks` |
 //! | objects, history and lifecycle | `storage`, `crds` |
 //! | request handling | `verbs` |
 //! | connections | `http_server` |
@@ -44,6 +44,7 @@ mod table_cells;
 mod types;
 mod user;
 mod verbs;
+mod web_pages;
 pub(crate) mod webhooks;
 mod wire;
 mod write_options;
@@ -81,6 +82,7 @@ pub use verbs::{
     rest::ApiResponse,
     watch::{Watch, WatchPollResult},
 };
+pub use web_pages::may_come_from_web_page;
 pub(crate) use wire::request::MAX_BODY_BYTES;
 pub use wire::{protobuf::protobuf_to_json, request::Request, response::Reply};
 pub use write_options::{DeleteOptions, Propagation};

@@ -13,6 +13,8 @@ pub struct ApiServerOptions {
     pub service_range: ServiceIpRange,
     /// If set, every request except a read fails with 501 and this message.
     pub write_refusal: Option<String>,
+    /// Whether to reject a request that needs no credentials if it [may come from a web page](super::may_come_from_web_page).
+    pub rejects_web_pages: bool,
 }
 
 /// An admission plugin that can be disabled.

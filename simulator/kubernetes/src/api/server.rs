@@ -66,6 +66,10 @@ impl ApiServer {
         server
     }
 
+    pub fn options_mut(&mut self) -> &mut ApiServerOptions {
+        &mut self.options
+    }
+
     pub(super) fn is_enabled(&self, plugin: AdmissionPlugin) -> bool {
         !self.options.disabled_admission_plugins.contains(&plugin)
     }

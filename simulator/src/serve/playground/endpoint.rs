@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
+use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::{Either, Full};
 use hyper::{body::Incoming, client, server, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 
 use super::{hint::ETCD_SHELL_COMMAND_HINT, port_forward::accept_port_forward};
 use crate::{
-    kubernetes::api::ApiError,
+    kubernetes::api::{ApiError, may_come_from_web_page},
     net::{AcceptFuture, Listener, RealListener, Stream},
     world::SimWorld,
 };
@@ -110,15 +110,6 @@ impl PlaygroundApiProxy {
         })?;
         Ok(response.map(Either::Left))
     }
-}
-
-/// Whether the request may come from a web page in the user's browser. This server has no authentication, so it must
-/// reject such requests.
-fn may_come_from_web_page(headers: &HeaderMap) -> bool {
-    let host = headers.get(header::HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
-    let is_address = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
-    // Browsers add `Origin` to WebSocket requests. In a DNS rebinding attack, `Host` is the attacker's domain name.
-    headers.contains_key(header::ORIGIN) || !is_address
 }
 
 /// Adds a warning to the response for a newly created pod, saying that the playground can run only etcd and backup

@@ -24,6 +24,7 @@ use super::{
     ApiError, ApiResult, ApiServer, Request,
     error::join_error_messages,
     user::{self, ClientIdentity, User},
+    web_pages::may_come_from_web_page,
     wire::request::client_name_from_user_agent,
 };
 
@@ -68,7 +69,14 @@ impl ApiServer {
     /// Returns the user that a request acts as. `None` means the cluster administrator, who bypasses RBAC.
     pub(super) fn authenticate(&mut self, request: &Request) -> ApiResult<Option<User>> {
         let client = match request.extensions().get() {
-            None | Some(ClientIdentity::Administrator) => None,
+            None | Some(ClientIdentity::Administrator) => {
+                if self.options.rejects_web_pages && may_come_from_web_page(request.headers()) {
+                    let why = "the simulator rejects requests from web pages. Connect to its IP address or to \
+                               localhost, and send no Origin header";
+                    return Err(ApiError::new(403, "Forbidden", why));
+                }
+                None
+            }
             Some(ClientIdentity::User { name, groups }) => {
                 // With a group, the name of a ServiceAccount implies no others.
                 Some(User::authenticated(
