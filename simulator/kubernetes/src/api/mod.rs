@@ -11,7 +11,7 @@
 //! | what describes a resource type | `kind_definition`, `resource_type`, `object_errors` |
 //! | the resource types and their admission | `kinds`, [`resource`], `admission`, `custom`, `registry` |
 //! | encodings and documents | `wire` |
-//! | authorization, and calls to other servers | `rbac`, `web_pages`, `webhooks` |
+//! | authorization, and calls to other servers | `rbac`, `tokens`, `web_pages`, `webhooks` |
 //! | objects, history and lifecycle | `storage`, `crds` |
 //! | request handling | `verbs` |
 //! | connections | `http_server` |
@@ -41,6 +41,7 @@ mod resource_type;
 mod server;
 mod storage;
 mod table_cells;
+mod tokens;
 mod types;
 mod user;
 mod verbs;
@@ -92,6 +93,7 @@ pub struct ApiServer {
     options: ApiServerOptions,
     store: Store,
     registry: ResourceTypeRegistry,
+    seed: u64,
     rng: SmallRng,
     logs: Option<LogSource>,
     crd_queue: CrdQueue,

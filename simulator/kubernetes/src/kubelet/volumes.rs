@@ -210,7 +210,7 @@ fn projected_volume(
     for part in source.items("/sources") {
         if part["serviceAccountToken"].is_object() {
             let path = part["serviceAccountToken"].text("/path");
-            // The simulated API server does not check tokens, so any value works.
+            // No simulated program calls the API server, so a placeholder is enough.
             all.insert(path.to_owned(), b"simulated".to_vec());
             continue;
         }

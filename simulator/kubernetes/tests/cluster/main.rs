@@ -16,4 +16,5 @@ mod rbac;
 mod restarts;
 mod scheduling;
 mod service;
+mod tokens;
 mod webhooks;

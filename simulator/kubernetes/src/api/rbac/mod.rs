@@ -14,6 +14,7 @@ use std::{
 };
 
 use http::header::AUTHORIZATION;
+use jiff::Timestamp;
 use serde_json::Value;
 
 pub(super) use self::{
@@ -23,6 +24,7 @@ pub(super) use self::{
 use super::{
     ApiError, ApiResult, ApiServer, Request,
     error::join_error_messages,
+    tokens::{API_AUDIENCE, TokenError},
     user::{self, ClientIdentity, User},
     web_pages::may_come_from_web_page,
     wire::request::client_name_from_user_agent,
@@ -67,7 +69,12 @@ impl ApiServer {
     }
 
     /// Returns the user that a request acts as. `None` means the cluster administrator, who bypasses RBAC.
-    pub(super) fn authenticate(&mut self, request: &Request) -> ApiResult<Option<User>> {
+    pub(super) fn authenticate(
+        &mut self,
+        now: Timestamp,
+        request: &Request,
+    ) -> ApiResult<Option<User>> {
+        let unauthorized = |_| ApiError::new(401, "Unauthorized", "Unauthorized");
         let client = match request.extensions().get() {
             None | Some(ClientIdentity::Administrator) => {
                 if self.options.rejects_web_pages && may_come_from_web_page(request.headers()) {
@@ -75,7 +82,11 @@ impl ApiServer {
                                localhost, and send no Origin header";
                     return Err(ApiError::new(403, "Forbidden", why));
                 }
-                None
+                match self.user_of_bearer_token(now, request) {
+                    // The connection needs no credentials, so a placeholder token does no harm.
+                    Err(TokenError::NotIssuedHere) => None,
+                    user => user.map_err(unauthorized)?,
+                }
             }
             Some(ClientIdentity::User { name, groups }) => {
                 // With a group, the name of a ServiceAccount implies no others.
@@ -84,12 +95,9 @@ impl ApiServer {
                     [groups.as_slice(), &[user::AUTHENTICATED_GROUP.to_owned()]].concat(),
                 ))
             }
-            Some(ClientIdentity::Anonymous) if request.headers().contains_key(AUTHORIZATION) => {
-                let why = "Unauthorized (not modelled: tokens. Use a client certificate)";
-                return Err(ApiError::new(401, "Unauthorized", why));
-            }
             Some(ClientIdentity::Anonymous) => {
-                Some(User::authenticated(user::ANONYMOUS_USER, Vec::new()))
+                let user = self.user_of_bearer_token(now, request).map_err(unauthorized)?;
+                user.or_else(|| Some(User::authenticated(user::ANONYMOUS_USER, Vec::new())))
             }
         };
         let impersonated = User::from_impersonation_headers(request.headers())?;
@@ -100,6 +108,20 @@ impl ApiServer {
         }
         let by_agent = || self.rbac.users_by_agent.get(client_name_from_user_agent(request));
         Ok(impersonated.or(client).or_else(|| Some(User::authenticated(by_agent()?, Vec::new()))))
+    }
+
+    fn user_of_bearer_token(
+        &self,
+        now: Timestamp,
+        request: &Request,
+    ) -> Result<Option<User>, TokenError> {
+        let header = request.headers().get(AUTHORIZATION).and_then(|it| it.to_str().ok());
+        let bearer = header
+            .and_then(|it| it.split_once(' '))
+            .filter(|it| it.0.eq_ignore_ascii_case("bearer"));
+        let verified =
+            bearer.map(|(_, token)| self.verify_token(now, token.trim(), &[API_AUDIENCE.into()]));
+        Ok(verified.transpose()?.map(|it| it.user))
     }
 
     /// Fails with `403 Forbidden` unless `user` may make the request.

@@ -13,5 +13,6 @@ pub(super) mod rest;
 mod reviews;
 mod scale;
 mod selector;
+mod tokens;
 pub(super) mod watch;
 mod write;

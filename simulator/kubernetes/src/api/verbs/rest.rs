@@ -140,7 +140,7 @@ impl ApiServer {
         let request = in_json.as_ref().unwrap_or(request);
         let query = Query::parse(request.uri().query());
         self.reconcile_due_crds(now);
-        let user = self.authenticate(request);
+        let user = self.authenticate(now, request);
         let response = user.and_then(|user| self.route(&ApiCall { now, request, query, user }));
         let mut response = response.unwrap_or_else(|error| ApiResponse::Reply(error.into()));
         if let ApiResponse::Reply(reply) = &mut response {
@@ -221,6 +221,7 @@ impl ApiServer {
             (_, "scale") => self.handle_scale(call, target, verb),
             ("create", "eviction") => self.handle_eviction(call, target),
             ("create", "binding") => self.handle_binding(call, target),
+            ("create", "token") => self.handle_token_request(call, target),
             ("get", "log") => self.handle_log(call, target),
             _ => Err(ApiError::method_not_allowed()),
         }
@@ -324,7 +325,7 @@ fn has_subresource(resource: &Resource, subresource: &str) -> ApiResult<bool> {
         "" => Ok(true),
         "status" => Ok(resource.status),
         "scale" => Ok(resource.scale),
-        "approval" | "binding" | "eviction" | "finalize" | "log" => Ok(is_declared),
+        "approval" | "binding" | "eviction" | "finalize" | "log" | "token" => Ok(is_declared),
         _ if is_declared => Err(ApiError::not_modelled(format!("{resource}/{subresource}"))),
         _ => Ok(false),
     }

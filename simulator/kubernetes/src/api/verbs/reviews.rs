@@ -1,4 +1,4 @@
-//! The access review endpoints of `authorization.k8s.io`, and `SelfSubjectReview`. Reviews are not stored.
+//! The access review endpoints of `authorization.k8s.io`, `SelfSubjectReview` and `TokenReview`. Reviews are not stored.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -36,9 +36,7 @@ impl ApiServer {
                 "LocalSubjectAccessReview"
             }
             (AUTHENTICATION_GROUP, ["selfsubjectreviews"]) => "SelfSubjectReview",
-            (AUTHENTICATION_GROUP, ["tokenreviews"]) => {
-                return Err(ApiError::not_modelled("TokenReview"));
-            }
+            (AUTHENTICATION_GROUP, ["tokenreviews"]) => "TokenReview",
             _ => return Ok(None),
         };
         if call.request.method() != Method::POST {
@@ -53,7 +51,10 @@ impl ApiServer {
             check_local_access_review_namespace(&review, namespace)?;
         }
         let caller = call.user.clone().unwrap_or_else(User::administrator);
-        review["status"] = self.review_status(kind, &review["spec"], &caller)?;
+        review["status"] = match kind {
+            "TokenReview" => self.token_review_status(call.now, &review["spec"])?,
+            _ => self.review_status(kind, &review["spec"], &caller)?,
+        };
         review["apiVersion"] = format!("{group}/v1").into();
         review["kind"] = kind.into();
         Ok(Some(Reply::json(201, &review)))

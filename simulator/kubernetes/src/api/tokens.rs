@@ -1,0 +1,115 @@
+//! Issues and verifies ServiceAccount tokens.
+//!
+//! A token is a JWT with Kubernetes' claims. Its signature is a checksum that depends on the seed: it rejects an edited
+//! token, but not a determined forger. Tokens are not stored, and draw no random numbers.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{
+    ApiServer, Resource,
+    resource::{NODES, PODS, SECRETS, SERVICE_ACCOUNTS},
+    user::{SERVICE_ACCOUNT_PREFIX, User},
+};
+use crate::object::Meta;
+
+/// The issuer of all tokens, and the audience that the API server accepts.
+pub(super) const API_AUDIENCE: &str = "https://kubernetes.default.svc";
+/// The kinds that a token can be bound to. The singular of each is the name of its claim.
+pub(super) static BINDABLE_RESOURCES: [&Resource; 3] = [&PODS, &SECRETS, &NODES];
+const JWT_HEADER: &str = r#"{"alg":"RS256","kid":"simulator"}"#;
+/// How long a token outlasts its expiry, or the deletion timestamp of its objects.
+const LEEWAY_SECONDS: i64 = 60;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TokenError {
+    #[error("invalid bearer token")]
+    NotIssuedHere,
+    #[error("[invalid bearer token, service account token has expired]")]
+    Expired,
+    #[error("[invalid bearer token, service account token has been invalidated]")]
+    ObjectDeleted,
+    #[error(
+        "[invalid bearer token, token audiences {own} is invalid for the target audiences {accepted}]"
+    )]
+    WrongAudience { own: Value, accepted: Value },
+}
+
+pub(super) struct VerifiedToken {
+    pub(super) user: User,
+    /// The claim `kubernetes.io`, which names the ServiceAccount and the bound object.
+    pub(super) objects: Value,
+    /// The accepted audiences that the token has.
+    pub(super) audiences: Vec<Value>,
+}
+
+impl ApiServer {
+    pub(super) fn issue_token(
+        &self,
+        account: &Value,
+        bound_object: Option<&Value>,
+        audiences: &Value,
+        (issued, expires): (Timestamp, Timestamp),
+    ) -> String {
+        let reference = |object: &Value| json!({"name": object.name(), "uid": object.uid()});
+        let mut objects =
+            json!({"namespace": account.namespace(), "serviceaccount": reference(account)});
+        if let Some(object) = bound_object {
+            objects[object.text("/kind").to_lowercase()] = reference(object);
+        }
+        let claims = json!({
+            "iss": API_AUDIENCE, "aud": audiences, "kubernetes.io": objects,
+            "sub": format!("{SERVICE_ACCOUNT_PREFIX}{}:{}", account.namespace(), account.name()),
+            "iat": issued.as_second(), "nbf": issued.as_second(), "exp": expires.as_second(),
+        });
+        let signed =
+            [JWT_HEADER, &claims.to_string()].map(|it| URL_SAFE_NO_PAD.encode(it)).join(".");
+        format!("{signed}.{}", self.signature(&signed))
+    }
+
+    pub(super) fn verify_token(
+        &self,
+        now: Timestamp,
+        token: &str,
+        accepted_audiences: &[Value],
+    ) -> Result<VerifiedToken, TokenError> {
+        let claims = self.signed_claims(token).ok_or(TokenError::NotIssuedHere)?;
+        let mut audiences = accepted_audiences.to_vec();
+        audiences.retain(|it| claims.items("/aud").contains(it));
+        if audiences.is_empty() {
+            let (own, accepted) = (claims["aud"].clone(), accepted_audiences.into());
+            return Err(TokenError::WrongAudience { own, accepted });
+        }
+        let is_past = |second: i64| second + LEEWAY_SECONDS < now.as_second();
+        if claims["exp"].as_i64().is_none_or(is_past) {
+            return Err(TokenError::Expired);
+        }
+        let objects = claims["kubernetes.io"].clone();
+        for resource in BINDABLE_RESOURCES.into_iter().chain([&SERVICE_ACCOUNTS]) {
+            let Some(reference) = objects.get(&*resource.singular) else { continue };
+            let namespace = if resource.namespaced { objects.text("/namespace") } else { "" };
+            let live = self.store.get(&resource.id, namespace, reference.text("/name"));
+            let live = live.filter(|it| it.uid() == reference.text("/uid"));
+            if live.is_none_or(|it| it.deletion_time().is_some_and(|at| is_past(at.as_second()))) {
+                return Err(TokenError::ObjectDeleted);
+            }
+        }
+        let user = User::authenticated(claims.text("/sub"), Vec::new());
+        Ok(VerifiedToken { user, objects, audiences })
+    }
+
+    fn signed_claims(&self, token: &str) -> Option<Value> {
+        let (signed, _) =
+            token.rsplit_once('.').filter(|(signed, it)| *it == self.signature(signed))?;
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(signed.split_once('.')?.1).ok()?).ok()
+    }
+
+    fn signature(&self, signed: &str) -> String {
+        let mut hasher = DefaultHasher::new();
+        (self.seed, signed).hash(&mut hasher);
+        URL_SAFE_NO_PAD.encode(hasher.finish().to_le_bytes())
+    }
+}
