@@ -5,6 +5,7 @@ use std::{fmt::Display, io, net::SocketAddr, path::PathBuf, process::ExitCode};
 use clap::{Args, Parser, Subcommand};
 use simulator::{
     etcd::Version,
+    runtime::StubExit,
     serve::{
         EnvtestProgram, PlaygroundOptions, ServeError, ServeFeatures, ServeOptions,
         StandaloneEtcdSpec, run_member, run_playground_until_stopped, serve_with_features,
@@ -75,6 +76,10 @@ struct ServeArgs {
     /// Serve HTTPS, for clients that require it. The kubeconfig gets the CA and a client certificate.
     #[arg(long)]
     tls: bool,
+    /// Make the containers of Jobs and hooks exit with CODE: those of exactly this IMAGE, or all that run no program.
+    /// Can be repeated.
+    #[arg(long, value_name = "[IMAGE=]CODE")]
+    exit: Vec<StubExit>,
     /// The number of Kubernetes nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     nodes: u16,
@@ -154,7 +159,7 @@ fn run_serve(runtime: &Runtime, flags: ServeArgs) -> ExitCode {
         verbose: flags.verbose,
     };
     let mut features = ServeFeatures::default();
-    (features.hosts_file, features.tls) = (flags.hosts, flags.tls);
+    (features.hosts_file, features.tls, features.exits) = (flags.hosts, flags.tls, flags.exit);
     let result = runtime.block_on(serve_with_features(&options, &features, &mut io::stdout()));
     result.map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS)
 }

@@ -130,6 +130,24 @@ pub trait ContainerRuntime: Send {
         self.start(pod_uid, container)
     }
 
+    /// Like [`ContainerRuntime::start`], for a regular container of a pod that is meant to complete. A container that
+    /// runs no program exits if it has a [`ContainerRuntime::stub_exit_code`].
+    ///
+    /// # Errors
+    /// When the image or its command cannot be run.
+    fn start_batch_container(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> Result<ContainerId, StartFailed> {
+        self.start(pod_uid, container)
+    }
+
+    /// Returns the exit code for `image`, which runs no program, in a pod that is meant to complete.
+    fn stub_exit_code(&self, _image: &str) -> Option<i32> {
+        None
+    }
+
     /// Replaces the content of a mounted [`Volume::Files`] (the kubelet's periodic refresh).
     fn refresh_files(
         &mut self,

@@ -12,6 +12,7 @@ pub mod probe;
 mod program;
 mod stand_in;
 mod start;
+mod stub_exit;
 mod volumes;
 
 use std::{
@@ -31,6 +32,7 @@ pub use one_shot::{OneShotProcess, OneShotProcessResult};
 pub use program::{ContainerLaunchSpec, ContainerStartRequest, Process};
 pub use stand_in::UnsimulatedImageBehavior;
 
+pub use self::stub_exit::{InvalidExitCode, StubExit};
 use self::{stand_in::image_repository, volumes::PodVolumeDisks};
 use crate::{
     clock::Clock,
@@ -71,6 +73,7 @@ struct SimContainerRuntimeState {
     stand_ins: BTreeMap<String, UnsimulatedImageBehavior>,
     /// Whether a container of an image is a stub, which runs no program and passes its probes.
     is_stub_image: fn(&str) -> bool,
+    stub_exits: Vec<StubExit>,
     registry_down: bool,
     pods: BTreeMap<String, PodSandbox>,
     containers: BTreeMap<ContainerId, ContainerState>,
@@ -125,6 +128,7 @@ impl SimRuntime {
             images: Box::new(images),
             stand_ins: BTreeMap::from([(mesh, UnsimulatedImageBehavior::Idles)]),
             is_stub_image: |_| false,
+            stub_exits: Vec::new(),
             registry_down: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
@@ -153,9 +157,13 @@ impl SimRuntime {
     }
 
     /// Runs a stub in each container whose image `is_stub_image` accepts. A stub passes its probes, and exits only if
-    /// it is an init container.
+    /// it is an init container, or as [`Self::set_stub_exits`] says.
     pub(crate) fn set_stub_images(&self, is_stub_image: fn(&str) -> bool) {
         self.inner.lock().is_stub_image = is_stub_image;
+    }
+
+    pub(crate) fn set_stub_exits(&self, exits: &[StubExit]) {
+        self.inner.lock().stub_exits = exits.to_vec();
     }
 
     /// Calls `observer` whenever a pod has joined the network, before its containers start. The API server is locked
@@ -412,6 +420,23 @@ impl ContainerRuntime for SimRuntime {
             self.signal(id, Signal::Terminate);
         }
         Ok(id)
+    }
+
+    fn start_batch_container(
+        &mut self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> Result<ContainerId, StartFailed> {
+        let id = self.start(pod_uid, container)?;
+        if let Some(code) = self.stub_exit_code(&container.image) {
+            self.report_exit(id, code, false);
+        }
+        Ok(id)
+    }
+
+    fn stub_exit_code(&self, image: &str) -> Option<i32> {
+        let inner = self.inner.lock();
+        StubExit::code_for_image(&inner.stub_exits, image).filter(|_| (inner.is_stub_image)(image))
     }
 
     fn runs_program_of(&self, image: &str) -> bool {

@@ -43,7 +43,7 @@ use crate::{
     determinism::Seed,
     kubernetes::api,
     net::{LoopbackNet, RealListener, Resolve},
-    runtime::is_meant_as_etcd,
+    runtime::{StubExit, is_meant_as_etcd},
     trace::Trace,
     world::{OPERATOR_IMAGE, Platform, SimWorld, WorldOptions},
 };
@@ -72,6 +72,8 @@ pub struct ServeFeatures {
     pub hosts_file: Option<PathBuf>,
     /// Whether to serve TLS, with new certificates that the kubeconfig contains.
     pub tls: bool,
+    /// How the containers that run no program end, in pods that are meant to complete.
+    pub exits: Vec<StubExit>,
 }
 
 /// An error that stops `simulator serve` or `simulator playground`.
@@ -114,7 +116,8 @@ pub(crate) async fn serve_with_hosts_file(
     hosts_file: Option<&Path>,
     out: &mut (dyn Write + Send),
 ) -> Result<(), ServeError> {
-    let features = ServeFeatures { hosts_file: hosts_file.map(Path::to_owned), tls: false };
+    let features =
+        ServeFeatures { hosts_file: hosts_file.map(Path::to_owned), ..ServeFeatures::default() };
     serve_with_features(options, &features, out).await
 }
 
@@ -135,6 +138,7 @@ pub async fn serve_with_features(
     let address = listener.address().map_err(listen_failed)?;
 
     let (sim, mut clusters) = start_world(options).await.map_err(ServeError::World)?;
+    sim.pods.set_stub_exits(&features.exits);
     let (api_alive, mut api_ended) = oneshot::channel();
     let certificates =
         serve_api(&sim, listener, features.tls, api_alive).map_err(ServeError::World)?;

@@ -101,3 +101,24 @@ async fn other_users_cannot_read_the_kubeconfig_and_web_pages_are_rejected() {
         assert_eq!(response.status(), code, "{value}");
     }
 }
+
+#[tokio::test]
+async fn a_pod_that_is_meant_to_complete_exits_as_the_flags_say() {
+    let serving = Serving::start("exit", &["--exit", "broken:1=3", "--exit", "0"]);
+    let pods = Api::default_namespaced(serving.client().await);
+    let run = async |name, image: &str, policy: &str, phase: &str, code: Value| {
+        let spec = json!({"restartPolicy": policy, "containers": [{"name": "a", "image": image}]});
+        create_and_wait(&pods, name, spec, |status| {
+            let container = &status["containerStatuses"][0];
+            status["phase"] == phase
+                && container["state"]["terminated"]["exitCode"] == code
+                && container["ready"] == code.is_null()
+        })
+        .await;
+    };
+    tokio::join!(
+        run("hook", "app:1", "OnFailure", "Succeeded", json!(0)),
+        run("broken", "broken:1", "Never", "Failed", json!(3)),
+        run("web", "app:1", "Always", "Running", Value::Null),
+    );
+}

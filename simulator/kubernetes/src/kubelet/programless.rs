@@ -63,12 +63,16 @@ pub(super) fn simplify_for_stub_runtime(
 /// Returns a warning if `pod` is meant to complete, but has a container that never exits. A runtime that runs no programs
 /// at all lets the test end its containers instead.
 pub(super) fn explain_endless_pod(pod: &Value, runtime: &dyn ContainerRuntime) -> Option<String> {
-    let is_meant_to_complete = matches!(pod.text("/spec/restartPolicy"), "Never" | "OnFailure");
     let mut images = pod.items("/spec/containers").iter().map(|it| it.text("/image"));
-    let stub = images.find(|it| !runtime.runs_program_of(it))?;
-    (is_meant_to_complete && runtime.runs_programs()).then(|| {
-        format!("not modelled: the program in the image {stub:?}. Its container never exits, so the pod never completes")
+    let stub =
+        images.find(|it| !runtime.runs_program_of(it) && runtime.stub_exit_code(it).is_none())?;
+    (is_meant_to_complete(pod) && runtime.runs_programs()).then(|| {
+        format!("not modelled: the program in the image {stub:?}. Its container never exits, so the pod never completes. To end it, pass --exit to `simulator serve`")
     })
+}
+
+pub(super) fn is_meant_to_complete(pod: &Value) -> bool {
+    matches!(pod.text("/spec/restartPolicy"), "Never" | "OnFailure")
 }
 
 fn items_of_pod_spec_field_mut<'a>(

@@ -13,6 +13,7 @@ use super::{
     pod::{PodLifecycleStage, PodWorker, SYNC_RETRY_DELAY},
     pod_context::PodSyncContext,
     probe::ProbeKind,
+    programless::is_meant_to_complete,
     shutdown::terminate_container,
     termination, volumes,
 };
@@ -156,6 +157,8 @@ impl PodWorker {
         };
         let started = if index < self.inits {
             context.runtime.start_init_container(self.pod.uid(), &container)
+        } else if is_meant_to_complete(&self.pod) {
+            context.runtime.start_batch_container(self.pod.uid(), &container)
         } else {
             context.runtime.start(self.pod.uid(), &container)
         };
