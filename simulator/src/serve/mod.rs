@@ -213,6 +213,7 @@ async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, Standalone
     sim.world.with_api_server_state(|api| {
         api.allow_webhook_connections();
         api.options_mut().rejects_web_pages = true;
+        api.options_mut().warns_about_unmodelled_fields = true;
     });
     let resolver: Arc<dyn Resolve> = Arc::new(sim.world.resolver().clone());
     let seed = Seed(options.seed).derive("etcd clusters");

@@ -9,7 +9,7 @@
 //! |---|---|
 //! | plain data and errors | `error`, `options`, `user`, `write_options`, `amounts`, `quantity`, `names`, `metadata` |
 //! | what describes a resource type | `kind_definition`, `resource_type`, `object_errors` |
-//! | the resource types and their admission | `kinds`, [`resource`], `admission`, `custom`, `registry` |
+//! | the resource types and their admission | `kinds`, [`resource`], `admission`, `custom`, `registry`, `field_support` |
 //! | encodings and documents | `wire` |
 //! | authorization, and calls to other servers | `rbac`, `tokens`, `web_pages`, `webhooks` |
 //! | objects, history and lifecycle | `storage`, `crds` |
@@ -24,6 +24,7 @@ mod crd_status;
 mod crds;
 mod custom;
 mod error;
+mod field_support;
 mod http_server;
 mod initial_objects;
 mod jsonpath;

@@ -15,6 +15,8 @@ pub struct ApiServerOptions {
     pub write_refusal: Option<String>,
     /// Whether to reject a request that needs no credentials if it [may come from a web page](super::may_come_from_web_page).
     pub rejects_web_pages: bool,
+    /// Whether a write gets a warning for each field that the simulated controllers and kubelets do not act on.
+    pub warns_about_unmodelled_fields: bool,
 }
 
 /// An admission plugin that can be disabled.

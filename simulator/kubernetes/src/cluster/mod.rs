@@ -103,6 +103,7 @@ impl Cluster {
         let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
         api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
         api.allow_webhook_connections();
+        api.options_mut().warns_about_unmodelled_fields = true;
         let api = Arc::new(Mutex::new(api));
         let trace = Trace::new(clock, ACTIVITY_LINES_IN_FAILURE_MESSAGE);
         let server = Arc::new(FaultInjectingApiServer::new(Arc::clone(&api), clock, trace.clone()));

@@ -99,3 +99,30 @@ async fn a_simulated_node_stays_ready_without_its_lease() {
         None
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_gets_a_warning_when_it_starts_to_use_an_unmodelled_field() {
+    let cluster = Cluster::start();
+    let apply = async |mut pod_spec: serde_json::Value| {
+        pod_spec["containers"] = json!([{"name": "a", "image": "a", "lifecycle": {"preStop": {"exec": {"command": ["a"]}}}}]);
+        let template = json!({"metadata": {"labels": {"a": "b"}}, "spec": pod_spec});
+        let spec = json!({"selector": {"matchLabels": {"a": "b"}}, "template": template});
+        let object = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a"}, "spec": spec});
+        let request = http::Request::patch(
+            "/apis/apps/v1/namespaces/default/deployments/a?fieldManager=test",
+        )
+        .header("content-type", "application/apply-patch+yaml")
+        .body(object.to_string().into_bytes().into());
+        let response = cluster.client().send(request.unwrap()).await.unwrap();
+        let warnings = response.headers().get_all("warning").iter();
+        warnings
+            .map(|it| it.to_str().unwrap().split(' ').nth(4).unwrap().to_owned())
+            .collect::<Vec<_>>()
+    };
+    let harmless = json!({"hostNetwork": false, "hostAliases": [], "dnsPolicy": "ClusterFirst", "hostPID": true});
+    assert_eq!(apply(harmless).await, ["spec.template.spec.containers[0].lifecycle.preStop.exec."]);
+    assert_eq!(
+        apply(json!({"dnsPolicy": "Default"})).await,
+        ["spec.template.spec.dnsPolicy=Default."]
+    );
+}

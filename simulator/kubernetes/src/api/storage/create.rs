@@ -51,8 +51,10 @@ impl ApiServer {
         ensure_type_meta(resource, &mut object)?;
         let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
+        let unmodelled = self.warn_about_unmodelled_fields(writer, resource, &object, None);
         let result = self.create_decoded_object(writer, resource, object);
         if let Ok(object) = &result {
+            warnings.extend(unmodelled);
             warnings.extend((resource.rules.warn)(object));
             warnings.extend(self.warn_about_pod_security(resource, object));
             warnings.extend(self.report_missing_behavior(writer, resource, object));

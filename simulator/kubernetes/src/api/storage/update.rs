@@ -73,7 +73,11 @@ impl ApiServer {
         let live = self.to_served_version(resource, live)?;
         let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
+        let unmodelled = self.warn_about_unmodelled_fields(writer, resource, &object, Some(&live));
         let result = self.validate_and_store_update(writer, resource, subresource, object, &live);
+        if result.is_ok() && subresource.is_empty() {
+            warnings.extend(unmodelled);
+        }
         WriteOutcome::from_result(result, warnings)
     }
 
