@@ -15,6 +15,7 @@ use super::{
     crds::queue::CrdQueue,
     rbac::RbacState,
     registry::ResourceTypeRegistry,
+    resource_type::is_built_in,
     storage::store::{CreateDeleteCounts, Store},
     webhooks::Webhooks,
 };
@@ -123,6 +124,11 @@ impl ApiServer {
     #[must_use]
     pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
         let objects = self.store.list(&resource.id, namespace);
+        if is_built_in(resource)
+            && self.registry.storage_version(resource) == resource.api_version()
+        {
+            return objects.cloned().collect();
+        }
         objects.map(|stored| self.convert_without_webhook(resource, stored)).collect()
     }
 

@@ -39,7 +39,7 @@ use super::{
     api::{ApiServer, ObjectChange, resource::PODS},
     controllers::{
         events::{EventRecorder, EventTimeAndCountFormat},
-        object::Meta,
+        object::{Meta, ObjectKey},
         pods,
         queue::DelayQueue,
         timings::{DelayRange, DelaySampler, Timings},
@@ -68,6 +68,17 @@ impl NodePowerState {
 struct PodWorkerKey {
     node: String,
     pod_uid: String,
+    pod: ObjectKey,
+}
+
+impl PodWorkerKey {
+    fn new(node: &str, pod: &Value) -> Self {
+        Self {
+            node: node.to_owned(),
+            pod_uid: pod.uid().to_owned(),
+            pod: ObjectKey::from_object(pod),
+        }
+    }
 }
 
 struct Kubelet {
@@ -157,8 +168,7 @@ impl Kubelets {
         }
         let Some(node) = pods::node_name(&change.object) else { return };
         let Some(kubelet) = self.nodes.get_mut(node) else { return };
-        let location =
-            PodWorkerKey { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
+        let location = PodWorkerKey::new(node, &change.object);
         let at = now + self.draw.sample_delay(self.timings.kubelet);
         match kubelet.pods.get_mut(&location.pod_uid) {
             Some(worker) if worker_has_seen_change(worker, change) => return,
@@ -247,15 +257,15 @@ impl Kubelets {
         } else {
             kubelet.silent_since = None;
         }
-        let uids: Vec<String> = kubelet.pods.keys().cloned().collect();
+        let locations: Vec<_> =
+            kubelet.pods.values().map(|it| PodWorkerKey::new(node, &it.pod)).collect();
         if power == NodePowerState::Off && before != NodePowerState::Off {
             let containers = kubelet.pods.values().flat_map(|pod| &pod.containers);
             for id in containers.filter_map(ContainerWorker::running_container_id) {
                 runtime.signal(id, Signal::Kill);
             }
         }
-        for pod_uid in uids {
-            let location = PodWorkerKey { node: node.to_owned(), pod_uid };
+        for location in locations {
             self.syncs.cancel(&location);
             if power.is_kubelet_running() {
                 let resume = |worker: &mut PodWorker, context: &mut PodSyncContext| {
@@ -281,8 +291,7 @@ impl Kubelets {
     fn resync_node_pods(&mut self, api: &ApiServer, node: &str, now: Timestamp) {
         for pod in api.list(&PODS, None) {
             if pods::node_name(&pod) == Some(node) {
-                let location =
-                    PodWorkerKey { node: node.to_owned(), pod_uid: pod.uid().to_owned() };
+                let location = PodWorkerKey::new(node, &pod);
                 self.syncs.add(location, now);
             }
         }
@@ -349,7 +358,7 @@ impl Kubelets {
         };
         let uid = &location.pod_uid;
         if !kubelet.pods.contains_key(uid) {
-            let Some(pod) = find_pod(context.cluster.api(), uid, &location.node) else { return };
+            let Some(pod) = find_pod(context.cluster.api(), location) else { return };
             kubelet.pods.insert(uid.clone(), PodWorker::new(pod, &mut context));
         }
         let worker = kubelet.pods.get_mut(uid).expect("inserted above if it was missing");
@@ -372,9 +381,9 @@ impl Kubelets {
     }
 }
 
-fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
-    let pods = api.list(&PODS, None);
-    pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
+fn find_pod(api: &ApiServer, location: &PodWorkerKey) -> Option<Arc<Value>> {
+    let pod = api.get(&PODS, &location.pod.namespace, &location.pod.name);
+    pod.filter(|it| it.uid() == location.pod_uid && pods::node_name(it) == Some(&location.node))
 }
 
 /// Whether `worker` already has the pod at the `resourceVersion` of `change`, for example because the worker made the

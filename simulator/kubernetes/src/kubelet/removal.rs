@@ -28,8 +28,7 @@ impl Kubelets {
             if worker.has_sandbox() {
                 runtime.remove_sandbox(&pod_uid);
             }
-            let node = node.to_owned();
-            self.syncs.cancel(&PodWorkerKey { node, pod_uid });
+            self.syncs.cancel(&PodWorkerKey::new(node, &worker.pod));
         }
         self.running.retain(|_, location| location.node != node);
     }
