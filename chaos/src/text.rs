@@ -3,7 +3,9 @@
 //! Invariants: a file is UTF-8 unless a byte order mark says UTF-16. The encoding is never guessed, and no character of
 //! a command is rewritten.
 
-use std::{fs, io, path::Path};
+use std::{fs::File, io, io::Read, path::Path};
+
+const MAX_FILE_MEBIBYTES: u64 = 256;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TextFileReadError {
@@ -12,10 +14,16 @@ pub enum TextFileReadError {
     /// The file is neither UTF-8 nor UTF-16 with a byte order mark. `line` is the first line with invalid bytes, counted from 1.
     #[error("line {line} has a character that is not UTF-8: save the file as UTF-8")]
     Encoding { line: usize },
+    #[error("it is larger than {MAX_FILE_MEBIBYTES} MiB: check that it is the right file")]
+    TooLarge,
 }
 
 pub fn read_file(path: &Path) -> Result<String, TextFileReadError> {
-    decode_text(&fs::read(path)?)
+    let (mut bytes, limit) = (Vec::new(), MAX_FILE_MEBIBYTES << 20);
+    if File::open(path)?.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(TextFileReadError::TooLarge);
+    }
+    decode_text(&bytes)
 }
 
 /// Decodes UTF-8 or UTF-16 bytes and normalizes line endings to `\n`.
@@ -97,6 +105,11 @@ pub fn check_plain_punctuation(text: &str) -> Result<(), TypographicCharacter> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_endless_file_is_refused() {
+        assert!(matches!(read_file(Path::new("/dev/zero")), Err(TextFileReadError::TooLarge)));
+    }
 
     #[test]
     fn typographic_characters_in_a_command_are_named() {

@@ -13,6 +13,9 @@ use crate::{
     worlds::{PreparedWorld, WorldAbilities},
 };
 
+/// All runs are listed in memory before the first starts.
+const MAX_RUNS: u64 = 10_000_000;
+
 const STATUS_UPDATE_DELAY_MILLIS: u64 = 10_000;
 
 #[derive(Clone, Copy)]
@@ -31,6 +34,12 @@ pub(super) fn plan_runs<'a>(
     entries: &'a [NamedScenario],
     are_regressions: bool,
 ) -> CommandResult<Vec<PlannedRun<'a>>> {
+    if options.seeds.saturating_mul(entries.len() as u64) > MAX_RUNS {
+        return Err(bad_input_error(format!(
+            "the scenarios and --seeds ask for more than {MAX_RUNS} runs. Lower --seeds, and \
+             continue with --seed in another command"
+        )));
+    }
     let (mut runs, is_strict) = (Vec::new(), !options.allow_untested && !are_regressions);
     for entry in entries {
         let first = resolve_seed(options.seed, entry);
