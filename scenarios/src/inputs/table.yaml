@@ -330,7 +330,12 @@ prefixes:
       - wait 10s
       - delete the pod and the PVC of member 1
       - wait 10s
+      - pause the cluster
+      - wait 1s
       - delete the PVC of member 1
+      - delete the pod of member 4
+      - wait 5s
+      - resume the cluster
       - wait 2s
       - "patch the spec with {image: null}"
       - wait 10s
