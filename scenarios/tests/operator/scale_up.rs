@@ -13,13 +13,15 @@ use crate::one_cluster::Stage;
 /// How long a member must have been connected to every voter before it accepts another member.
 const REQUIRED_CONNECTION_AGE: Duration = Duration::from_secs(5);
 
-/// The operator gains nothing in a run in which both members connect at the same moment.
+/// etcd's 5 s, a second by which the start time is rounded down, and a second to schedule the pod.
+const MAX_DELAY_OF_NEXT_MEMBER: Duration = Duration::from_secs(7);
+
 #[test]
-fn the_next_member_is_added_before_the_leader_would_accept_it() {
-    assert!((1..=4).any(is_third_member_added_early));
+fn the_next_member_is_added_soon_after_etcd_accepts_it_and_before_its_pod_starts() {
+    (1..=4).for_each(assert_third_member_is_added_in_time);
 }
 
-fn is_third_member_added_early(seed: u64) -> bool {
+fn assert_third_member_is_added_in_time(seed: u64) {
     simulate(seed, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create(1).await;
@@ -35,9 +37,12 @@ fn is_third_member_added_early(seed: u64) -> bool {
         };
         let connected = leader_logged_at("connected to peer", "");
         let added = leader_logged_at("applied: add learner", "demo-2");
-        added < connected + REQUIRED_CONNECTION_AGE
+        assert!(added < connected + MAX_DELAY_OF_NEXT_MEMBER, "seed {seed}");
+        let mut of_third = trace.iter().filter(|line| line.who == "etcd/demo-2");
+        let started = of_third.find(|it| it.what.starts_with("starts")).expect("a start");
+        assert!(added < started.at, "seed {seed}");
     })
-    .expect("the simulation finishes")
+    .expect("the simulation finishes");
 }
 
 #[test]
