@@ -362,6 +362,12 @@ impl PodView {
         self.not_running_reason.as_deref().is_some_and(|it| it.contains("anti-affinity rules"))
     }
 
+    /// Whether a required anti-affinity or a topology spread constraint keeps this pod off a node because of other pods.
+    pub(crate) fn is_blocked_by_other_pods(&self) -> bool {
+        let why = self.not_running_reason.as_deref().unwrap_or_default();
+        self.is_blocked_by_anti_affinity() || why.contains("topology spread constraints")
+    }
+
     /// Whether a node would suit this unschedulable pod, but for the required anti-affinity of the pods there.
     pub(crate) fn is_repelled_by_other_pods(&self) -> bool {
         self.not_running_reason.as_deref().is_some_and(is_repelled_by_other_pods)

@@ -59,7 +59,7 @@ pub(in crate::plan) fn restart_pod_on_node_of(
         pod.created.is_some_and(|it| now.duration_since(it) >= SCHEDULER_BACKOFF_PERIOD)
     };
     let (_, displaced) = first.iter().find(|(_, pod)| {
-        pod.is_blocked_by_anti_affinity() || pod.lacks_resources() && has_waited(pod)
+        pod.is_blocked_by_other_pods() || pod.lacks_resources() && has_waited(pod)
     })?;
     let (ordinal, _) = others.into_iter().find(|(ordinal, pod)| {
         let is_due =
