@@ -1,4 +1,4 @@
-//! What a user gets to explain a failure: the trace, a stopped run, and the failure report.
+//! Tests the output that explains a failure: the trace, a stopped run, and the failure report.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},

@@ -1,4 +1,4 @@
-//! What the figures depend on besides the manifest, such as the database's size, and the text that states it.
+//! The assumptions of an assessment, such as the database's size, and the text that states them.
 
 use std::time::Duration;
 

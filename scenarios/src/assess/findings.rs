@@ -37,7 +37,7 @@ impl FindingKind {
         }
     }
 
-    /// Returns the word for the column `outcome`.
+    /// Returns the value for the column `outcome`.
     pub(crate) fn state(self) -> &'static str {
         match self {
             Self::Creation => "fails",

@@ -44,7 +44,7 @@ fn refuse_if(is_contradiction: bool, why: impl FnOnce() -> String) -> Fit {
 
 impl Manifest {
     pub(crate) fn fit(&self, NamedScenario { name, scenario }: &NamedScenario) -> Fit<Scenario> {
-        // Nobody edits a built-in scenario, so one reason is enough.
+        // The user cannot edit a built-in scenario, so one reason is enough.
         let is_built_in = built_in_scenario_text(name).is_some();
         let lines =
             if is_built_in { SourceLines::default() } else { SourceLines::of_scenario(name) };

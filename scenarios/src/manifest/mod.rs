@@ -86,7 +86,7 @@ pub(crate) enum ManifestError {
     InvalidCluster { name: String, why: String },
 }
 
-/// What a command takes from its input.
+/// The parts of its input that a command uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Subject<'a> {
     /// Only the spec, from which each run creates a new cluster.

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::scenario::kubernetes_setup::ZONE_LABEL;
 
-/// What the input says about where the members run.
+/// The placement of the members, according to the input.
 #[derive(Clone, Debug)]
 pub(crate) struct Placement {
     /// The node of each member's Pod, by ordinal.

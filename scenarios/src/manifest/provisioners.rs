@@ -1,4 +1,4 @@
-//! What is known about the volumes of common provisioners: which nodes can mount them, and how fast they are.
+//! The topology and speed of the volumes of common provisioners.
 //!
 //! `docs/harness/assess.md` has the source of each figure.
 

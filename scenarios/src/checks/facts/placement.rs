@@ -1,7 +1,7 @@
 //! The operator's own changes never reduce the number of nodes or zones that the cluster can lose.
 //!
 //! Only converged states are compared, because a spare member has to share a zone. The operator must keep only what the
-//! usable nodes have allowed at all times since. An edit of the scheduling settings starts the comparison anew. So
+//! usable nodes have allowed at all times since. An edit of the scheduling settings resets the comparison. So
 //! does a pod that had to leave its node and kept its volume, because the volume limits where the scheduler can put it.
 
 use std::{collections::BTreeSet, time::Duration};

@@ -36,7 +36,7 @@ pub struct AssessArgs {
     /// The size of the database, such as 2Gi. Defaults to the size in the status, or else to an empty database.
     #[arg(long, value_name = "SIZE", value_parser = parse_mebibytes)]
     pub database_size: Option<u32>,
-    /// What a member's volume writes per second, such as 125Mi. The default depends on the StorageClass.
+    /// The write throughput of a member's volume per second, such as 125Mi. The default depends on the StorageClass.
     #[arg(long, value_name = "SIZE", value_parser = parse_speed)]
     pub disk_speed: Option<u32>,
     /// How long a volume takes to attach or detach, such as 20s. The default depends on the StorageClass.
@@ -95,7 +95,7 @@ fn parse_mebibytes(text: &str) -> Result<u32, &'static str> {
     let quantity =
         text.trim_end_matches('B').replace('I', "i").replace('K', "k").replace("ki", "Ki");
     let bytes = to_thousandths(&Quantity(quantity)).ok_or(hint)? / 1000;
-    // Nobody means bytes by `512`.
+    // A small number such as `512` has probably lost its unit.
     if (1..1 << 20).contains(&bytes) && text.parse::<f64>().is_ok() {
         return Err(hint);
     }

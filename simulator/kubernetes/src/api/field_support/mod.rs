@@ -22,7 +22,7 @@ impl ApiServer {
         object: &Value,
         live: Option<&Value>,
     ) -> Vec<String> {
-        // The writes of built-in controllers have no request body, and nobody reads their warnings.
+        // Built-in controllers send no request body, and do not read warnings.
         let has_reader = self.options.warns_about_unmodelled_fields && writer.size > 0;
         if !has_reader || !is_built_in(resource) || !KINDS.contains(&&*resource.kind) {
             return Vec::new();

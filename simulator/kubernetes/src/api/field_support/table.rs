@@ -1,4 +1,4 @@
-//! What the simulator does with each field of the kinds that its controllers act on.
+//! The simulator's support for each field of the kinds that its controllers act on.
 //!
 //! Invariants: the table has every field of every type that a modelled field leads to, except for `apiVersion`, `kind`,
 //! `metadata` and `status`. It is sorted by type.

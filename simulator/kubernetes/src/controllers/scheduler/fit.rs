@@ -67,7 +67,7 @@ pub(super) struct ScheduledPods<'a> {
     /// The pods that can count for affinity and topology spread.
     pub(super) placed: &'a [PodWithNode],
     pub(super) spread: Vec<SpreadConstraint<'a>>,
-    /// What the pending pod itself needs.
+    /// The pending pod's own requests and host ports.
     pub(super) needed: NodeUsage,
     usage_by_node: &'a BTreeMap<String, NodeUsage>,
     no_usage: NodeUsage,

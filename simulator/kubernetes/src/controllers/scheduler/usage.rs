@@ -1,4 +1,4 @@
-//! What pods take from a node: a slot each, their requests, and their host ports.
+//! The node resources that pods use: a slot each, their requests, and their host ports.
 
 use std::collections::BTreeMap;
 
