@@ -28,6 +28,10 @@ jobs:
         with:
           etcd: ${{ matrix.etcd }}
           etcdctl: ${{ matrix.etcdctl }}
+      - uses: actions/setup-go@v7
+        with: {go-version-file: simulator/tests/check/go/go.mod, cache: false}
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.15"}
       - uses: taiki-e/install-action@v2
         with: {tool: cargo-deny}
       - run: .ci/run

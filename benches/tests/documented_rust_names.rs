@@ -36,7 +36,12 @@ async fn simulator_kubernetes(api: kube::Api<Pod>, webhook: simulator_kubernetes
     let _ = (cluster.stall_watches("a"), cluster.expire_watches("a"));
     let _ = RestartCheck::with_service(async |_: &Cluster| (), async |_| ());
     let check = RestartCheck::new(async |_: &Cluster| (), async |_| ()).then(async |_| ());
-    let _ = check.service_account("a", "b").ignore("a", "/b").quiet_period(Duration::ZERO).run();
+    let _ = check
+        .every_fault()
+        .service_account("a", "b")
+        .ignore("a", "/b")
+        .quiet_period(Duration::ZERO)
+        .run();
     let _ = (ApiServer::set_admission_add_ons, ApiServer::enforce_admission_policy);
 }
 

@@ -16,9 +16,6 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-/// The environment variable that makes a child process running a scenario exit when its parent process exits.
-pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
-
 /// A process killed by signal N has the shell exit code 128 + N.
 const SIGNAL_EXIT_CODE_OFFSET: u8 = 128;
 

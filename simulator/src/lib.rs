@@ -6,6 +6,8 @@
 //! The core of each simulated server is a state machine without I/O, async code or a clock. It takes a request and the
 //! current time, and returns responses and effects. Thin wrappers connect the state machines to sockets.
 
+#![cfg(feature = "etcd")]
+
 pub mod checksum;
 pub mod guide;
 pub mod runtime;

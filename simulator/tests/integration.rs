@@ -5,6 +5,8 @@
 
 #[path = "api/main.rs"]
 mod api;
+#[path = "check/main.rs"]
+mod check;
 #[path = "clients/main.rs"]
 mod clients;
 mod s3;

@@ -3,8 +3,14 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 /// The packages that may depend only on each other within this repository.
-const STANDALONE_PACKAGES: [&str; 4] =
-    ["operator/database", "simulator/net", "simulator/etcd", "simulator/kubernetes"];
+const STANDALONE_PACKAGES: [&str; 6] = [
+    "operator/database",
+    "simulator/check",
+    "simulator/etcd",
+    "simulator/kubernetes",
+    "simulator/net",
+    "simulator/process",
+];
 
 #[test]
 fn no_part_of_the_simulator_depends_on_the_operator() {

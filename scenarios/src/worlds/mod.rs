@@ -71,6 +71,12 @@ pub enum PreparedWorld {
     },
 }
 
+/// How to run a third-party operator, besides its command.
+pub(crate) struct ThirdPartyOptions<'a> {
+    pub(crate) second_build: Option<&'a str>,
+    pub(crate) real_time: bool,
+}
+
 /// The result of [`prepare_world`]: either an environment to run scenarios in, or an exit code.
 ///
 /// If the environment needs a sandbox, `prepare_world` reruns the whole command in a sandboxed child process. The child
@@ -166,9 +172,9 @@ pub(crate) fn prepare_world_for_third_party_operator(
     kind: WorldKind,
     etcd_path: Option<&Path>,
     adapter: &Arc<Adapter>,
-    (operator, second_build): (&str, Option<&str>),
+    (operator, options): (&str, &ThirdPartyOptions),
 ) -> Result<WorldSetupOutcome, WorldSetupError> {
-    let foreign = Box::new(ThirdPartyOperator::from_commands(adapter, operator, second_build)?);
+    let foreign = Box::new(ThirdPartyOperator::from_commands(adapter, operator, options)?);
     if kind != WorldKind::Process {
         return prepare_sandboxed_world(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
@@ -192,7 +198,7 @@ pub(crate) fn prepare_world_for_third_party_operator(
     _kind: WorldKind,
     _etcd_path: Option<&Path>,
     _adapter: &Arc<Adapter>,
-    _operator_commands: (&str, Option<&str>),
+    _operator: (&str, &ThirdPartyOptions),
 ) -> Result<WorldSetupOutcome, WorldSetupError> {
     Err(WorldSetupError(
         "running the operator as a local process requires Linux namespaces. On this system, deploy \

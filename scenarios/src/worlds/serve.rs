@@ -1,17 +1,22 @@
-//! The `serve` run mode: simulated Kubernetes and etcd run in real time, and the operator runs as a separate process.
+//! The `serve` run mode: Kubernetes and etcd are simulated, and the operator is a separate process on their clock.
 //!
 //! Runs are not deterministic: the seed fixes the simulator's random choices, but not the operator's timing.
 
-use std::io;
+use std::{io, time::Duration};
 
 use chaos::{
     adapter::NonEtcdImageBehavior,
     world::{SimPods, WorldSetupError},
 };
+use jiff::Timestamp;
 use simulator::{
-    determinism::Simulation, net::run_in_real_time, runtime::UnsimulatedImageBehavior,
+    determinism::Simulation,
+    net::{OpenSimulation, run_in_real_time},
+    runtime::UnsimulatedImageBehavior,
     world::SimWorld,
 };
+use simulator_process::SteppedClock;
+use tokio::runtime::Builder;
 
 use super::{
     environment::world_options, process::NamespaceSandbox, simulated, simulated_pods::PodBackend,
@@ -27,7 +32,7 @@ pub(super) fn run_scenario_in_serve_world(
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     let failed = |error: io::Error| world_setup_error("set up the test environment", error);
-    let body = async |simulation: Simulation| {
+    let mut body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(failed)?;
         for (image, behavior) in &operator.adapter.images {
@@ -42,5 +47,15 @@ pub(super) fn run_scenario_in_serve_world(
         let start = async |interceptor| operator.start(&sim.world, interceptor).await;
         simulated::run(&sim.world, pods, start, request, events).await
     };
-    run_in_real_time(request.seed, body).map_err(failed).flatten()
+    if operator.needs_real_time() {
+        return run_in_real_time(request.seed, body).map_err(failed).flatten();
+    }
+    let mut builder = Builder::new_current_thread();
+    let open = OpenSimulation::new(request.seed, &mut builder);
+    let in_virtual_time = SteppedClock::block_on(&mut builder, Duration::ZERO, async |clock| {
+        let now =
+            Timestamp::try_from(clock.start_time()).map_err(|it| failed(io::Error::other(it)))?;
+        body(open.start_in_virtual_time(now)).await
+    });
+    in_virtual_time.map_err(failed).flatten()
 }

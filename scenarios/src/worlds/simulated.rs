@@ -1,6 +1,6 @@
 //! Runs a scenario's actions and faults on simulated Kubernetes, by implementing [`World`].
 //!
-//! This code must work both in simulated time (`--world sim`) and in real time (`--world serve` and `--world process`).
+//! This code must work both in virtual time (`--world sim` and `--world serve`) and in real time (`--world process`).
 //!
 //! Invariants:
 //! - The operator and the test's clients run on separate simulated hosts.

@@ -2,7 +2,11 @@
 //!
 //! If the operator fails to start, no scenario runs, and the error includes the operator's output.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use chaos::{
     adapter::{Adapter, NonEtcdImageBehavior, api_resource_for_cluster_kind},
@@ -11,9 +15,11 @@ use chaos::{
 };
 use serde_json::Value;
 use simulator::world::{OutgoingCallInterceptor, World};
+use simulator_process::SteppedClock;
 use tokio::time::{Instant, sleep};
 
 use super::{
+    ThirdPartyOptions,
     process::{Busybox, OperatorLaunchCommands, OperatorProgram},
     simulated::OperatorStartResult,
     world_setup_error,
@@ -32,6 +38,8 @@ pub struct ThirdPartyOperator {
     pub(super) busybox: Option<Busybox>,
     commands: OperatorLaunchCommands,
     crds: Vec<Value>,
+    wants_real_time: bool,
+    is_clock_available: OnceLock<bool>,
 }
 
 impl ThirdPartyOperator {
@@ -47,8 +55,9 @@ impl ThirdPartyOperator {
     pub(super) fn from_commands(
         adapter: &Arc<Adapter>,
         command: &str,
-        second_build_command: Option<&str>,
+        options: &ThirdPartyOptions,
     ) -> Result<Self, WorldSetupError> {
+        let second_build_command = options.second_build;
         for command in [Some(command), second_build_command].into_iter().flatten() {
             chaos::text::check_plain_punctuation(command)
                 .map_err(|found| WorldSetupError(format!("the command `{command}` has {found}")))?;
@@ -70,7 +79,23 @@ impl ThirdPartyOperator {
             another_build: second_build_command.map(str::to_owned),
             environment: adapter.environment.clone(),
         };
-        Ok(Self { adapter: Arc::clone(adapter), busybox, commands, crds })
+        Ok(Self {
+            adapter: Arc::clone(adapter),
+            busybox,
+            commands,
+            crds,
+            wants_real_time: options.real_time,
+            is_clock_available: OnceLock::new(),
+        })
+    }
+
+    /// Whether the operator must keep the machine's clock. Says once why, unless the user has asked for that.
+    pub(super) fn needs_real_time(&self) -> bool {
+        let check = || {
+            let explain = |why: &_| eprintln!("note: running in real time, because {why}");
+            SteppedClock::check_availability().inspect_err(explain).is_ok()
+        };
+        self.wants_real_time || !self.is_clock_available.get_or_init(check)
     }
 
     pub(super) async fn start(

@@ -1,12 +1,17 @@
 //! Tests operators that run as separate processes: this project's operator, and a deliberately unsafe one in
 //! `careless/` with its own CRD.
 //!
-//! These tests run in real time. They print a notice and skip if the current user cannot create Linux namespaces.
+//! They print a notice and skip if the current user cannot create Linux namespaces.
 
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::Path,
+    process::Command,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use tempfile::TempDir;
 
@@ -165,7 +170,7 @@ fn usage_errors_are_reported_before_the_run() {
     checkout.assert_command(
         &[&run, &CARELESS_OPERATOR_ARGS, &["--world", "sim"]],
         64,
-        &["virtual time"],
+        &["`--world sim` cannot"],
     );
     checkout.assert_command(
         &[&["run", "backed-up-while-one-is-cut-off"], &CARELESS_OPERATOR_ARGS],
@@ -192,4 +197,24 @@ fn unknown_field_or_kind_in_the_adapter_is_reported() {
         64,
         &["`install` defines only Store of example.org/v1"],
     );
+}
+
+#[test]
+fn an_operator_process_gets_the_virtual_clock_unless_real_time_is_asked_for() {
+    let program = Path::new(SCENARIOS_BINARY).with_file_name("operator");
+    let checkout = Checkout::with_steps(HEALTHY_CLUSTER_STEPS);
+    let command = format!("date +%s >began; '{}' run", program.display());
+    let words = ["run", "story.scenario", "--adapter", "ours", "--operator", &command];
+    for (options, is_virtual) in
+        [(&[][..], cfg!(target_arch = "x86_64")), (&["--real-time"], false)]
+    {
+        if checkout.assert_command(&[&words, options], 0, &[]) {
+            let path = checkout.0.path().join("began");
+            let began =
+                Duration::from_secs(fs::read_to_string(&path).unwrap().trim().parse().unwrap());
+            // The virtual clock starts an hour ahead of the one that the kernel has for files.
+            let written = fs::metadata(path).unwrap().modified().unwrap();
+            assert_eq!(UNIX_EPOCH + began > written + Duration::from_mins(30), is_virtual);
+        }
+    }
 }

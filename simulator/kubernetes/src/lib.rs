@@ -13,6 +13,7 @@ pub mod controllers;
 pub mod dns;
 pub mod firewall;
 mod go_regex;
+mod key_pair;
 pub mod kubelet;
 pub mod object;
 mod object_keys;
@@ -21,10 +22,14 @@ pub mod runtime;
 mod schema;
 pub mod selector;
 mod timestamp;
+#[cfg(feature = "tls")]
+pub mod tls;
 
 pub use cluster::{
     ApiRequest, ApiService, Behavior, Cluster, ClusterError, Fault, LoopbackServer, Requests,
     RestartCheck, RestartError, RestartFailure, Verb,
 };
+#[doc(hidden)]
+pub use cluster::{ClusterTemplate, ResolvedContainer, parse_manifest, search};
 #[cfg(feature = "determinism")]
 pub use simulator_net::determinism;

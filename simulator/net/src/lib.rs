@@ -42,7 +42,7 @@ pub use crate::real_listener::RealListener;
 #[cfg(feature = "determinism")]
 pub use loopback::LoopbackNet;
 #[cfg(feature = "determinism")]
-pub use real_time::run_in_real_time;
+pub use real_time::{OpenSimulation, run_in_real_time};
 #[cfg(feature = "determinism")]
 pub use sim::{Latency, LeakedTasks, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};

@@ -21,6 +21,9 @@ pub struct OperatorAdapterOptions {
     /// Use the relaxed limits of `scenarios card`: timeouts are two minutes longer, and write stalls do not fail a run.
     #[arg(long, requires = "adapter")]
     pub fair: bool,
+    /// With `--world serve`, do not give the operator a virtual clock.
+    #[arg(long, requires = "adapter")]
+    pub real_time: bool,
 }
 
 impl OperatorAdapterOptions {
@@ -30,7 +33,12 @@ impl OperatorAdapterOptions {
         let adapter =
             self.adapter.iter().map(|it| ["--adapter".to_owned(), it.display().to_string()]);
         let beside = self.beside.iter().map(|it| ["--beside".to_owned(), it.clone()]);
-        adapter.chain(beside).flatten().chain(self.fair.then(|| "--fair".to_owned())).collect()
+        let flags = [self.fair.then_some("--fair"), self.real_time.then_some("--real-time")];
+        adapter
+            .chain(beside)
+            .flatten()
+            .chain(flags.into_iter().flatten().map(str::to_owned))
+            .collect()
     }
 }
 
@@ -64,7 +72,7 @@ pub struct ScoreCardArgs {
     /// The number of runs per scenario, with seeds starting at 1.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub seeds: u64,
-    /// The number of parallel runs. Defaults to eight per core, because runs mostly wait.
+    /// The number of parallel runs. Defaults to one per core, or eight where runs need real time.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     /// Write an HTML page that compares the score cards, and a directory next to it with a report for each run.

@@ -32,7 +32,7 @@ pub(super) fn run_smoke_test(options: &AdapterCommandArgs) -> CommandResult<Verd
         WorldKind::Serve,
         None,
         &adapter,
-        (&options.operator, None),
+        (&options.operator, &worlds::ThirdPartyOptions { second_build: None, real_time: false }),
     );
     let world = adapter_setup::into_prepared_world(entered)?;
     let mut scenario =

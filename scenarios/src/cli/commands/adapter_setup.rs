@@ -42,7 +42,7 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> CommandResult<Option<Arc<Ada
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
     match (options.world, &options.kube.operator, kube_args.first()) {
         (WorldKind::Sim, ..) => Err(bad_input_error(
-            "--adapter runs the operator in real time, but `--world sim` uses virtual time. Remove \
+            "--adapter runs the operator as a process, which `--world sim` cannot do. Remove \
              `--world sim`",
         )),
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
@@ -100,7 +100,8 @@ pub(super) fn prepare_world_for_run(
 ) -> CommandResult<PreparedWorld> {
     let (world, etcd, operator) =
         (options.world, options.etcd.as_deref(), options.kube.operator.to_string());
-    let commands = (operator.as_str(), options.any.beside.as_deref());
+    let (second_build, real_time) = (options.any.beside.as_deref(), options.any.real_time);
+    let commands = (operator.as_str(), &worlds::ThirdPartyOptions { second_build, real_time });
     into_prepared_world(match adapter.filter(|_| world != WorldKind::Kube) {
         Some(it) => worlds::prepare_world_for_third_party_operator(world, etcd, it, commands),
         None => worlds::prepare_world(world, etcd, &options.kube),

@@ -42,9 +42,10 @@ use crate::{
     worlds::WorldAbilities,
 };
 
-const RUNS_PER_CORE: usize = 8;
+/// Runs in real time mostly wait.
+const REAL_TIME_RUNS_PER_CORE: usize = 8;
 
-/// The delay between starting runs. Processes that start together would slow each other down.
+/// The delay between starting runs in real time. Processes that start together would slow each other down.
 const DELAY_BETWEEN_RUN_STARTS: Duration = Duration::from_millis(500);
 
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -63,9 +64,15 @@ pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> CommandResult<Ver
     if !options.html.as_deref().is_some_and(Path::is_file) {
         write_html_page(options, &cards, all).map_err(CommandError::reclassify_as_bad_input)?;
     }
+    let has_virtual_clock = simulator_process::SteppedClock::check_availability().is_ok();
     let runtime = stop_signal::install_stop_signal_handlers()
         .and_then(|()| tokio::runtime::Builder::new_current_thread().enable_all().build());
-    let ended = runtime.map_err(spawn_error)?.block_on(execute_runs(options, &mut cards, runs));
+    let ended = runtime.map_err(spawn_error)?.block_on(execute_runs(
+        options,
+        &mut cards,
+        runs,
+        has_virtual_clock,
+    ));
     let left = all - cards.iter().map(|card| card.runs.len()).sum::<usize>();
     if left == all && ended.is_err() {
         return ended.map(|()| Verdict::Crash);
@@ -163,13 +170,19 @@ async fn execute_runs(
     options: &cli::ScoreCardArgs,
     cards: &mut [ScoreCard],
     runs: Vec<PlannedRun>,
+    has_virtual_clock: bool,
 ) -> CommandResult {
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
+    let (time, runs_per_core, delay) = if has_virtual_clock {
+        ("virtual", 1, Duration::ZERO)
+    } else {
+        ("real", REAL_TIME_RUNS_PER_CORE, DELAY_BETWEEN_RUN_STARTS)
+    };
+    let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * runs_per_core, usize::from));
     let total = left;
-    eprintln!("starting {} in real time, up to {jobs} in parallel", format_count(left, "run"));
+    eprintln!("starting {} in {time} time, up to {jobs} in parallel", format_count(left, "run"));
     let one_by_one = stream::iter(runs).then(async |run| {
-        sleep(DELAY_BETWEEN_RUN_STARTS).await;
+        sleep(delay).await;
         run
     });
     let mut ending = std::pin::pin!(one_by_one.map(run_in_child).buffer_unordered(jobs));
@@ -207,7 +220,7 @@ async fn run_in_child(run: PlannedRun) -> CommandResult<(usize, ScoredRun, bool)
     let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);
     command.args(args).arg("--json").stdin(Stdio::null()).kill_on_drop(true);
-    command.env(stop_signal::EXIT_WITH_PARENT_ENV, "1");
+    command.env(simulator_process::EXIT_WITH_PARENT_ENV, "1");
     if let Some(page) = page {
         command.arg("--html").arg(page);
     }

@@ -2,6 +2,8 @@
 //!
 //! Invariants: a run that did not pass has exactly one failure, even if no step failed.
 
+pub(super) use simulator_check::markup::write_test_case;
+
 use super::markup::escape_markup;
 use crate::report::{Report, RunParameters, Verdict};
 
@@ -80,27 +82,6 @@ fn write_test_suite(xml: &mut String, run: &Report) {
     *xml += &format!(
         "  <testsuite name=\"{name}\" tests=\"{tests}\" failures=\"{failures}\" time=\"{time:.3}\">\n{cases}  </testsuite>\n"
     );
-}
-
-pub(super) fn write_test_case(
-    xml: &mut String,
-    class: &str,
-    name: &str,
-    seconds: f64,
-    failure_message: Option<&str>,
-) {
-    let (class, name) = (escape_markup(class), escape_markup(name));
-    let head = format!("    <testcase classname=\"{class}\" name=\"{name}\" time=\"{seconds:.3}\"");
-    *xml += &match failure_message {
-        None => format!("{head}/>\n"),
-        Some(why) => {
-            let (first, all) =
-                (escape_markup(why.lines().next().unwrap_or_default()), escape_markup(why));
-            format!(
-                "{head}>\n      <failure message=\"{first}\">{all}</failure>\n    </testcase>\n"
-            )
-        }
-    };
 }
 
 #[cfg(test)]

@@ -1,14 +1,6 @@
-//! Escapes text for XML and HTML, and starts HTML pages.
+//! The parts that all HTML pages share.
 
-/// Renders a page up to its `<body>` tag.
-pub(super) fn render_page_start(title: &str, css: &str) -> String {
-    format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{}</title>\n\
-         <style>{css}</style>\n</head>\n<body>\n",
-        escape_markup(title)
-    )
-}
+pub(super) use simulator_check::markup::{escape_markup, render_page_start};
 
 const EMBEDDED_JSON_START: &str = "<script type=\"application/json\" id=\"run\">";
 
@@ -24,21 +16,4 @@ pub(crate) fn render_reproduce_command(command: &str, trace_hash: Option<&str>) 
 /// Returns the JSON that [`render_reproduce_command`] has put into `page`.
 pub(crate) fn embedded_json(page: &str) -> Option<&str> {
     Some(page.split_once(EMBEDDED_JSON_START)?.1.split_once("</script>")?.0)
-}
-
-/// Escapes text for element content and attribute values. Control characters other than newline and tab become `?`.
-pub(super) fn escape_markup(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            c if c.is_control() && c != '\n' && c != '\t' => escaped.push('?'),
-            '\u{fffe}' | '\u{ffff}' => escaped.push('?'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
 }

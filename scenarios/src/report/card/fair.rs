@@ -20,7 +20,7 @@ const EXTRA_TIMEOUT_FOR_SCORING: Duration = Duration::from_secs(120);
 /// wait for five container restarts (150 s) before it repairs a member.
 const EXTRA_TIME_FOR_DATA_REPAIR: Duration = Duration::from_secs(240);
 
-/// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow to run in real time.
+/// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow where a card needs real time.
 const MAX_TOTAL_WAIT_IN_SCORED_SCENARIO: Duration = Duration::from_secs(240);
 
 /// Whether score cards include `scenario` by default. Scenarios are excluded if they test behaviour specific to this

@@ -17,7 +17,7 @@ pub enum WorldKind {
     Process,
     /// The real Kubernetes cluster that the kubeconfig points to.
     Kube,
-    /// Simulated Kubernetes and etcd in real time, with any operator running as a separate process.
+    /// Simulated Kubernetes and etcd, with any operator running as a separate process.
     Serve,
 }
 

@@ -10,7 +10,7 @@ use std::{
     io::{self, BufRead, BufReader, PipeReader},
     os::{fd::OwnedFd, unix::process::ExitStatusExt},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
     sync::Arc,
     thread,
 };
@@ -25,6 +25,8 @@ use nix::{
     unistd::{Pid, chdir, chroot, sethostname},
 };
 use parking_lot::Mutex;
+use simulator_process::{SteppedClock, gated_command};
+use tokio::runtime::Handle;
 
 use super::{bind::BindMount, image};
 
@@ -62,10 +64,10 @@ impl ContainerSpec {
         on_line: impl Fn(&str) + Send + 'static,
         on_exit: impl FnOnce(i32) + Send + 'static,
     ) -> io::Result<Process> {
-        Process::start(|streams| self.spawn_in_container(streams), on_line, on_exit)
+        Process::start(|launcher| self.spawn_in_container(launcher), on_line, on_exit)
     }
 
-    fn spawn_in_container(self, [stdin, stdout, stderr]: [Stdio; 3]) -> io::Result<Child> {
+    fn spawn_in_container(self, launcher: Launcher) -> io::Result<Child> {
         enter_container_namespaces(&self.network, &self.hostname)?;
         for bind in &self.binds {
             bind.mount_under(&self.root)?;
@@ -74,9 +76,27 @@ impl ContainerSpec {
         chdir(image::WORKING_DIR)?;
         let (name, arguments) = self.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let search = self.env.get("PATH").map_or("", String::as_str);
-        let mut command = Command::new(find_executable(name, search)?);
-        command.args(arguments).env_clear().envs(&self.env);
-        command.stdin(stdin).stdout(stdout).stderr(stderr).spawn()
+        let mut command = launcher.command(&find_executable(name, search)?);
+        command.args(arguments).env_clear().envs(&self.env).spawn()
+    }
+}
+
+/// Creates the command of a process, with its output captured.
+pub(super) struct Launcher {
+    streams: [Stdio; 3],
+    gets_virtual_clock: bool,
+}
+
+impl Launcher {
+    pub(super) fn command(self, program: &Path) -> Command {
+        let [stdin, stdout, stderr] = self.streams;
+        let mut command = gated_command([program]);
+        if !self.gets_virtual_clock {
+            command = Command::new(program);
+            command.stdin(stdin);
+        }
+        command.stdout(stdout).stderr(stderr);
+        command
     }
 }
 
@@ -117,16 +137,18 @@ pub(super) fn find_executable(name: &str, search_path: &str) -> io::Result<PathB
 
 impl Process {
     /// Calls `spawn` on a new thread to start a child process, and monitors that process. `on_line` receives each line
-    /// of its output, and `on_exit` its exit code (see [`ContainerSpec::start`]).
+    /// of its output, and `on_exit` its exit code (see [`ContainerSpec::start`]). The process gets this
+    /// thread's virtual clock, if there is one.
     pub(super) fn start(
-        spawn: impl FnOnce([Stdio; 3]) -> io::Result<Child> + Send + 'static,
+        spawn: impl FnOnce(Launcher) -> io::Result<Child> + Send + 'static,
         on_line: impl Fn(&str) + Send + 'static,
         on_exit: impl FnOnce(i32) + Send + 'static,
     ) -> io::Result<Self> {
         let (output, input) = io::pipe()?;
         let streams = [File::open("/dev/null")?.into(), input.try_clone()?.into(), input.into()];
+        let launcher = Launcher { streams, gets_virtual_clock: SteppedClock::current().is_some() };
         // Children inherit the namespaces of the spawning thread, so use a short-lived thread.
-        let started = thread::Builder::new().name("container".into()).spawn(|| spawn(streams))?;
+        let started = thread::Builder::new().name("container".into()).spawn(|| spawn(launcher))?;
         let child = started.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         let pid = Pid::from_raw(child.id().cast_signed());
         let process = Self(Arc::new(Mutex::new(ProcessState {
@@ -187,10 +209,24 @@ impl Process {
         (output, on_line): (PipeReader, impl Fn(&str) + Send + 'static),
         on_exit: impl FnOnce(i32) + Send + 'static,
     ) -> io::Result<()> {
-        let log = self.clone();
-        let reader = thread::Builder::new().name("log".into());
-        let reader = reader.spawn(move || log.collect_output(output, on_line))?;
+        let (log, runtime) = (self.clone(), Handle::try_current().ok());
+        let reader = thread::Builder::new().name("log".into()).spawn(move || {
+            // `on_line` may read the runtime's clock.
+            let _clock = runtime.as_ref().map(Handle::enter);
+            log.collect_output(output, on_line);
+        })?;
         let process = self.clone();
+        if let Some(clock) = SteppedClock::current() {
+            let exit = clock.adopt(child)?;
+            tokio::spawn(async move {
+                let code = exit_code(exit.await.ok());
+                process.0.lock().pid = None;
+                // The output has ended with the PID namespace.
+                let _ = reader.join();
+                on_exit(code);
+            });
+            return Ok(());
+        }
         thread::Builder::new().name("wait".into()).spawn(move || {
             let code = process.wait_for_exit_code(child, pid);
             let _ = reader.join();
@@ -219,10 +255,12 @@ impl Process {
         while waitid(Id::Pid(pid), exited) == Err(Errno::EINTR) {}
         // Clear the PID before reaping. Afterwards the kernel may reuse it, and a signal could hit another process.
         self.0.lock().pid = None;
-        let status = child.wait().ok();
-        let of_signal = |status: std::process::ExitStatus| status.signal().map(|it| 128 + it);
-        status.and_then(|status| status.code().or_else(|| of_signal(status))).unwrap_or(255)
+        exit_code(child.wait().ok())
     }
+}
+
+fn exit_code(status: Option<ExitStatus>) -> i32 {
+    status.and_then(|it| it.code().or_else(|| Some(128 + it.signal()?))).unwrap_or(255)
 }
 
 #[cfg(test)]
@@ -234,7 +272,7 @@ mod tests {
     #[test]
     fn a_process_killed_by_a_real_time_signal_is_reaped() {
         let (sender, exit) = mpsc::channel();
-        let spawn = |_: [Stdio; 3]| Command::new("sh").args(["-c", "kill -40 $$"]).spawn();
+        let spawn = |_: Launcher| Command::new("sh").args(["-c", "kill -40 $$"]).spawn();
         let process = Process::start(spawn, |_| (), move |code| _ = sender.send(code)).unwrap();
         assert_eq!(exit.recv_timeout(Duration::from_secs(30)), Ok(128 + 40));
         assert!(!process.is_running());

@@ -17,12 +17,10 @@ use rtnetlink::{
     Handle, LinkUnspec, LinkVeth, RouteMessageBuilder, RuleMessageBuilder,
     packet_route::{route::RouteScope, rule::RuleAction},
 };
+use simulator_process::{LOCAL_TABLE, LOOPBACK_INDEX, local_route};
 
 use super::address::{CLUSTER_DNS_IP, POD_GATEWAY_IP};
 
-const LOOPBACK_INDEX: u32 = 1;
-/// The routing table of a host's own addresses.
-const LOCAL_TABLE: u32 = 255;
 const DROP_RULE_PRIORITY: u32 = 1;
 
 #[derive(Debug)]
@@ -118,6 +116,7 @@ pub(super) fn create_net_namespace_for_all_cluster_ips<T: Send>(
     let sockets = with_netlink(Some(&namespace), async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
         netlink.address().add_ip(LOOPBACK_INDEX, CLUSTER_DNS_IP.into(), 8).execute().await?;
+        netlink.route().replace(local_route(Ipv4Addr::new(10, 0, 0, 0), 8)).execute().await?;
         Ok(listen())
     })??;
     Ok((namespace, sockets))

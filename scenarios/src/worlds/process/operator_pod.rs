@@ -10,7 +10,7 @@ use std::{
     net::SocketAddr,
     os::{fd::OwnedFd, unix::process::CommandExt},
     path::Path,
-    process::{Child, Command, Stdio},
+    process::Child,
 };
 
 use chaos::world::NAMESPACE;
@@ -18,7 +18,7 @@ use nix::mount::{MsFlags, mount};
 use serde_json::json;
 
 use super::{
-    container::enter_container_namespaces,
+    container::{Launcher, enter_container_namespaces},
     sandbox::{DNS_SEARCH_DOMAINS, resolv_conf},
 };
 
@@ -37,19 +37,15 @@ pub(super) struct OperatorPod {
 impl OperatorPod {
     /// Starts the operator. This permanently moves the calling thread into the pod's Linux namespaces, so call it on a
     /// dedicated thread.
-    pub(super) fn spawn(
-        self,
-        network: &OwnedFd,
-        [stdin, stdout, stderr]: [Stdio; 3],
-    ) -> io::Result<Child> {
+    pub(super) fn spawn(self, network: &OwnedFd, launcher: Launcher) -> io::Result<Child> {
         enter_container_namespaces(network, &self.name)?;
         self.set_up_pod_files()?;
         let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
-        let mut command = Command::new("/bin/sh");
+        let mut command = launcher.command(Path::new("/bin/sh"));
         command.args(["-c", &self.command]).env_clear().envs(inherited);
         command.envs([("KUBECONFIG", POD_KUBECONFIG_PATH), ("POD_NAMESPACE", NAMESPACE)]);
         command.envs([("POD_NAME", &self.name), ("HOSTNAME", &self.name)]).envs(&self.environment);
-        command.process_group(0).stdin(stdin).stdout(stdout).stderr(stderr).spawn()
+        command.process_group(0).spawn()
     }
 
     fn set_up_pod_files(&self) -> io::Result<()> {

@@ -157,7 +157,7 @@ impl OperatorSupervisor {
         let (ended, exit) = oneshot::channel();
         let on_exit = move |code| _ = ended.send(code);
         let process =
-            Process::start(move |streams| pod.spawn(&network, streams), on_line, on_exit)?;
+            Process::start(move |launcher| pod.spawn(&network, launcher), on_line, on_exit)?;
         let mut state = self.state.lock();
         if state.is_paused {
             process.signal_group(Signal::SIGSTOP);

@@ -55,16 +55,16 @@ fn on_staged_file(
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        process::{Command, Stdio},
-        sync::mpsc,
-    };
+    use std::{process::Command, sync::mpsc};
 
-    use super::{super::container::KillOnDrop, *};
+    use super::{
+        super::container::{KillOnDrop, Launcher},
+        *,
+    };
 
     #[test]
     fn the_delay_begins_once_the_snapshot_is_staged() {
-        let spawn = |_: [Stdio; 3]| Command::new("sleep").arg("60").spawn();
+        let spawn = |_: Launcher| Command::new("sleep").arg("60").spawn();
         let agent = KillOnDrop(Process::start(spawn, |_| (), |_| ()).unwrap());
         let staging = tempfile::tempdir().unwrap();
         let snapshot = staging.path().join("snapshot.db");

@@ -105,4 +105,6 @@ pub struct ApiServer {
     rbac: RbacState,
     webhooks: Webhooks,
     calls: BTreeMap<(String, String), u64>,
+    /// `Some` during an attempt that must change nothing.
+    has_withheld_change: Option<bool>,
 }

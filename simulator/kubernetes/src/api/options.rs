@@ -23,6 +23,8 @@ pub struct ApiServerOptions {
     pub rejects_web_pages: bool,
     /// Whether a write gets a warning for each field that the simulated controllers and kubelets do not act on.
     pub warns_about_unmodelled_fields: bool,
+    /// Whether `pods/exec` gets `101 Switching Protocols`, for an HTTP server that completes the upgrade.
+    pub accepts_exec: bool,
 }
 
 /// An admission plugin that can be disabled.

@@ -63,6 +63,7 @@ impl ApiServer {
             rbac: RbacState::default(),
             webhooks: Webhooks::default(),
             calls: BTreeMap::new(),
+            has_withheld_change: None,
         };
         server.create_initial_objects(now);
         server
@@ -93,7 +94,13 @@ impl ApiServer {
             rbac: self.rbac.clone(),
             webhooks: Webhooks::default(),
             calls: BTreeMap::new(),
+            has_withheld_change: None,
         }
+    }
+
+    /// Draws all further UIDs and generated names from `seed`.
+    pub(crate) fn with_seed(self, seed: u64) -> Self {
+        Self { seed, rng: SmallRng::seed_from_u64(seed), ..self }
     }
 
     /// Returns how often each object was created and deleted. Keys have the form `RESOURCE NAMESPACE/NAME`. Kubernetes

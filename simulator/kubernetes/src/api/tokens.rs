@@ -80,6 +80,15 @@ impl ApiServer {
         format!("{signed}.{signature}")
     }
 
+    /// Returns a token with which `account` can call the API server.
+    pub(crate) fn issue_api_token(
+        &self,
+        account: &Value,
+        period: (Timestamp, Timestamp),
+    ) -> String {
+        self.issue_token(account, None, &json!([API_AUDIENCE]), period)
+    }
+
     pub(super) fn verify_token(
         &self,
         now: Timestamp,

@@ -15,6 +15,9 @@ use tokio::sync::watch;
 use super::{ApiRequest, Cluster, Verb};
 use crate::api::ApiError;
 
+/// Stands for every resource in the faults of watches.
+pub(super) const ALL_RESOURCES: &str = "*";
+
 /// Selects the API requests that a fault affects. By default, the fault affects only the next request that matches.
 #[derive(Clone, Debug)]
 #[must_use]
@@ -55,7 +58,9 @@ impl Requests {
 
     fn matches(&self, call: &ApiRequest) -> bool {
         let is_target = match &self.target {
-            Some((verb, resource)) => *verb == call.verb && *resource == call.resource,
+            Some((verb, resource)) => {
+                *verb == call.verb && (*resource == call.resource || resource == ALL_RESOURCES)
+            }
             None => call.verb.is_write(),
         };
         is_target && (self.name.is_none() || self.name == call.name)
@@ -187,6 +192,14 @@ impl InjectedFaults {
         Fault { table: self.clone(), index }
     }
 
+    pub(super) fn stall_watches(&self, resource: &str) -> Fault {
+        self.add(match_all_watches_of(resource), FaultEffect::Stall)
+    }
+
+    pub(super) fn expire_watches(&self, resource: &str, revision: u64) -> Fault {
+        self.add(match_all_watches_of(resource), FaultEffect::Expire { revision })
+    }
+
     /// Finds the oldest fault that applies to `call` and for which `select` returns `Some`. Increments that fault's
     /// `fired` count, and returns the value from `select`.
     ///
@@ -222,10 +235,7 @@ impl InjectedFaults {
 
     pub(super) fn trigger_error_fault(&self, call: &ApiRequest) -> Option<ApiError> {
         self.trigger_matching_fault(call, |_, effect| match effect {
-            FaultEffect::Fail(code) => {
-                let message = format!("injected fault: {call}");
-                Some(ApiError::new(code, status_reason(call.verb, code), message))
-            }
+            FaultEffect::Fail(code) => Some(injected_error(call, code)),
             _ => None,
         })
     }
@@ -320,6 +330,10 @@ impl FaultyWatch {
             self.table.trigger_fault_with_effect(&self.call, FaultEffect::Stall);
         }
     }
+}
+
+pub(super) fn injected_error(call: &ApiRequest, code: u16) -> ApiError {
+    ApiError::new(code, status_reason(call.verb, code), format!("injected fault: {call}"))
 }
 
 /// Returns the `reason` that kube-apiserver usually sends with an HTTP status code.

@@ -9,9 +9,12 @@ mod faults;
 mod kube_client;
 mod loopback;
 mod manifests;
+mod program;
 mod request;
 mod restart;
+pub mod search;
 mod service;
+mod template;
 mod wait;
 mod webhooks;
 
@@ -30,9 +33,12 @@ pub use self::{
     error::ClusterError,
     faults::{Fault, Requests},
     loopback::LoopbackServer,
+    manifests::parse_manifest,
+    program::ResolvedContainer,
     request::{ApiRequest, Verb},
     restart::{RestartCheck, RestartError, RestartFailure},
     service::ApiService,
+    template::ClusterTemplate,
 };
 use self::{
     containers::StubContainerRuntime,
@@ -94,12 +100,17 @@ impl Cluster {
     /// # Panics
     /// Outside a tokio runtime.
     #[must_use]
+    #[expect(clippy::disallowed_methods, reason = "controllers compare with the system time")]
     pub fn start_with_seed(seed: u64) -> Self {
-        #[expect(clippy::disallowed_methods, reason = "controllers compare with the system time")]
-        let clock = Clock::starting_at(Timestamp::now());
+        let now = Timestamp::now();
+        Self::start_around(ApiServer::new_at_time(seed, now - INITIAL_CLUSTER_AGE), seed, now)
+    }
+
+    fn start_around(mut api: ApiServer, seed: u64, now: Timestamp) -> Self {
+        let clock = Clock::starting_at(now);
         let wake = Arc::new(Notify::new());
         let mut containers = StubContainerRuntime::new(clock, Arc::clone(&wake));
-        let (mut api, plane) = bootstrap(seed, clock.now(), &mut containers);
+        let plane = bootstrap(&mut api, seed, now, &mut containers);
         let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
         api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
         api.allow_webhook_connections();
@@ -153,20 +164,20 @@ impl Drop for Cluster {
     }
 }
 
-/// Creates the API server and control plane, and simulates their startup. The startup is backdated by
+/// Creates the control plane, and simulates its startup. The startup is backdated by
 /// [`INITIAL_CLUSTER_AGE`], so that it ends at `now`.
 fn bootstrap(
+    api: &mut ApiServer,
     seed: u64,
     now: Timestamp,
     containers: &mut StubContainerRuntime,
-) -> (ApiServer, ControlPlane) {
+) -> ControlPlane {
     let created = now - INITIAL_CLUSTER_AGE;
-    let mut api = ApiServer::new_at_time(seed, created);
     let mut plane = ControlPlane::new(ControlPlaneOptions { seed, ..Default::default() });
     let mut due = Some(created);
     while let Some(at) = due.filter(|at| *at <= now) {
-        due = plane.step(&mut api, containers, at);
+        due = plane.step(api, containers, at);
     }
     plane.take_trace_entries();
-    (api, plane)
+    plane
 }

@@ -4,10 +4,15 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::{api::Request, object::Meta};
+use crate::{
+    api::{Request, protobuf_to_json},
+    object::Meta,
+};
+
+const EXEC_RESOURCE: &str = "pods/exec";
 
 /// The verb of an API request, as RBAC names it. A server-side apply is a `Patch`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verb {
     Get,
     List,
@@ -26,7 +31,7 @@ impl Verb {
 }
 
 /// A request that a controller made. It displays like `patch deployments/status default/web`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct ApiRequest {
     pub verb: Verb,
@@ -61,6 +66,8 @@ impl ApiRequest {
         };
         let name = rest.get(1).map(|name| (*name).to_owned());
         let verb = match (request.method().as_str(), &name) {
+            // A WebSocket starts with GET.
+            _ if resource == EXEC_RESOURCE => Verb::Create,
             ("GET", None) if has_query_flag(request, "watch") => Verb::Watch,
             ("GET", None) => Verb::List,
             ("GET", Some(_)) => Verb::Get,
@@ -73,6 +80,19 @@ impl ApiRequest {
         };
         let name = name.or_else(|| name_in_body(request));
         Some(Self { verb, group: group.to_owned(), resource, namespace, name })
+    }
+
+    /// Returns the resource's name without a subresource.
+    pub(super) fn plural(&self) -> &str {
+        self.resource.split('/').next().unwrap_or_default()
+    }
+
+    pub(super) fn resource_id(&self) -> String {
+        format!("{}.{}", self.plural(), self.group).trim_end_matches('.').to_owned()
+    }
+
+    pub(super) fn is_exec(&self) -> bool {
+        self.resource == EXEC_RESOURCE
     }
 }
 
@@ -90,8 +110,12 @@ impl fmt::Display for ApiRequest {
 
 /// Whether the query sets the boolean parameter `name`.
 pub(super) fn has_query_flag(request: &Request, name: &str) -> bool {
-    let pairs = request.uri().query().unwrap_or_default().split('&');
-    pairs.filter_map(|it| it.split_once('=')).any(|it| it == (name, "true") || it == (name, "1"))
+    query_values(request, name).iter().any(|it| !["false", "False", "0"].contains(&it.as_str()))
+}
+
+pub(super) fn query_values(request: &Request, name: &str) -> Vec<String> {
+    let pairs = form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
+    pairs.filter(|(key, _)| key == name).map(|(_, value)| value.into_owned()).collect()
 }
 
 /// Formats requests as indented lines.
@@ -100,7 +124,8 @@ pub(super) fn format_request_list(requests: &[impl fmt::Display]) -> String {
 }
 
 fn name_in_body(request: &Request) -> Option<String> {
-    let object: Value = serde_json::from_slice(request.body()).ok()?;
+    let object: Value =
+        serde_json::from_slice(request.body()).ok().or_else(|| protobuf_to_json(request.body()))?;
     Some(object.name().to_owned()).filter(|name| !name.is_empty())
 }
 

@@ -26,7 +26,7 @@ use tower::BoxError;
 use super::{
     faults::InjectedFaults,
     request::{ApiRequest, has_query_flag},
-    restart::ControllerProcess,
+    search::{ControllerProcess, Delivery},
 };
 use crate::api::{
     ApiError, ApiResponse, ApiServer, MAX_BODY_BYTES, Reply, Request, Watch,
@@ -47,7 +47,7 @@ pub(super) enum ApiCaller {
     Controller {
         /// The ServiceAccount that the controller runs as, or `None` for the cluster administrator.
         account: Option<ServiceAccountRef>,
-        /// The handle through which a `RestartCheck` logs the controller's writes and kills it. `None` in other tests.
+        /// The handle through which a trial logs the controller's writes and kills it. `None` in other tests.
         process: Option<ControllerProcess>,
     },
 }
@@ -238,17 +238,17 @@ impl FaultInjectingApiServer {
         }
         ApiServer::wait_while_delayed(&self.api, self.clock, request).await;
         // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
-        let attempt = |api: &mut ApiServer, now| {
-            self.attempt_unless_controller_killed(api, now, caller, (call, request))
-        };
-        let Some(response) =
-            ApiServer::run_with_webhooks(&self.api, self.clock.now(), attempt).await
-        else {
-            return pending().await;
-        };
+        let attempt = |api: &mut ApiServer, now| self.attempt(api, now, caller, (call, request));
+        let response =
+            match ApiServer::run_with_webhooks(&self.api, self.clock.now(), attempt).await {
+                Delivery::Response(response) => response,
+                Delivery::ConnectionReset => return Err(connection_reset()),
+                Delivery::Nothing => return pending().await,
+            };
+        self.trace.record("controller", format_args!("{call} → {}", response.code()));
         if response.code() < 300 && self.faults.trigger_lost_reply_fault(call) {
             self.trace.record("fault", format_args!("{call} succeeded, but its reply was lost"));
-            return Err(io::Error::from(io::ErrorKind::ConnectionReset).into());
+            return Err(connection_reset());
         }
         Ok(match response {
             ApiResponse::Reply(reply) => reply_to_http_response(reply),
@@ -264,29 +264,19 @@ impl FaultInjectingApiServer {
         })
     }
 
-    /// Passes a controller's request to the API server. Returns `None` if a `RestartCheck` has killed the controller,
-    /// or if the attempt has to be repeated.
-    fn attempt_unless_controller_killed(
+    /// Passes a controller's request to the API server, through its trial if it is in one.
+    fn attempt(
         &self,
         api: &mut ApiServer,
         now: Timestamp,
         caller: &ApiCaller,
         (call, request): (&ApiRequest, &Request),
-    ) -> Option<ApiResponse> {
-        let is_killed = || caller.controller_process().is_some_and(ControllerProcess::is_killed);
-        // One lock covers the check, the write and the kill, so that no second write gets in between.
-        if is_killed() {
-            return None;
-        }
+    ) -> Delivery {
         api.reconcile_due_crds(now);
-        let revision = api.revision();
-        let response = api.attempt_request(now, request);
-        api.check_not_waiting_for_webhook().ok()?;
-        self.trace.record("controller", format_args!("{call} → {}", response.code()));
-        if let Some(process) = caller.controller_process() {
-            process.record_request(call, &response, &api.changes_since(revision));
+        match caller.controller_process() {
+            Some(process) => process.attempt(api, now, (call, request)),
+            None => Delivery::Response(api.attempt_request(now, request)),
         }
-        (!is_killed()).then_some(response)
     }
 
     fn watch_event_stream(&self, watch: Box<Watch>) -> BoxStream<'static, Bytes> {
@@ -300,6 +290,10 @@ impl FaultInjectingApiServer {
         response.headers_mut().insert(header::CONTENT_TYPE, json);
         response
     }
+}
+
+fn connection_reset() -> BoxError {
+    io::Error::from(io::ErrorKind::ConnectionReset).into()
 }
 
 fn reply_to_http_response(reply: Reply) -> HttpResponse {

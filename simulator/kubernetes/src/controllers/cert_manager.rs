@@ -15,6 +15,7 @@ use crate::api::{
     ApiServer, ObjectChange, Resource, decode_base64,
     resource::{CUSTOM_RESOURCE_DEFINITIONS, SECRETS},
 };
+pub use crate::key_pair::PemKeyPair;
 
 const CERT_MANAGER_API_VERSION: &str = "cert-manager.io/v1";
 
@@ -40,12 +41,6 @@ pub fn cert_manager_crds() -> [Value; 2] {
             },
         })
     })
-}
-
-#[derive(Clone)]
-pub struct PemKeyPair {
-    pub certificate: String,
-    pub key: String,
 }
 
 /// A function that issues a server certificate for the given DNS names and IP addresses, signed by the given CA.

@@ -13,7 +13,7 @@ mod container;
 pub(crate) mod container_status;
 pub(crate) mod content;
 pub(crate) mod downward_api;
-mod environment;
+pub(crate) mod environment;
 mod image_name;
 mod pod;
 mod pod_context;

@@ -308,3 +308,41 @@ fn recreating_an_older_object_after_a_restart_is_caught() {
         "-   /metadata/uid: <created by the setup>\n+   /metadata/uid: <created after the setup>";
     assert!(error.to_string().ends_with(diff), "{error}");
 }
+
+#[test]
+fn every_fault_finds_an_error_that_is_ignored_and_passes_a_correct_controller() {
+    let careless = || {
+        check(async |parent, client| {
+            if !has_key(&parent, "done") {
+                let _ignored = set_data(&client, "child", json!({"value": "1"})).await;
+                set_data(&client, "parent", json!({"done": "yes"})).await?;
+            }
+            Ok(())
+        })
+    };
+    assert_eq!(careless().run().unwrap().len(), 2);
+    let error = careless().every_fault().run().unwrap_err();
+    assert_eq!(
+        error.other_fault.as_deref(),
+        Some("step 0: 500 for patch configmaps default/child #1")
+    );
+    assert!(error.to_string().ends_with("- ConfigMap default/child"), "{error}");
+    let correct = check(async |parent, client| {
+        set_data(&client, "child", json!({"value": value(&parent)})).await
+    });
+    correct.then(edit_parent).every_fault().run().unwrap();
+}
+
+#[test]
+fn recreating_an_object_within_its_step_is_caught() {
+    let controller = async |client: Client| {
+        let maps = config_maps(client.clone());
+        if maps.get_opt("child").await.unwrap().is_some() {
+            maps.delete("child", &Default::default()).await.unwrap();
+        }
+        set_data(&client, "child", json!({"value": "1"})).await.unwrap();
+        pending().await
+    };
+    let error = RestartCheck::new(create_parent, controller).run().unwrap_err();
+    assert!(error.to_string().ends_with("+   creations and deletions: 2 and 1"), "{error}");
+}

@@ -20,6 +20,7 @@ use libc::c_long;
 thread_local! {
     static RNG_STATE: Cell<Option<u64>> = const { Cell::new(None) };
     static SIMULATED_NOW: Cell<Option<Duration>> = const { Cell::new(None) };
+    static WALL_CLOCK: Cell<Option<Duration>> = const { Cell::new(None) };
     static GETRANDOM_CALLS: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -34,6 +35,11 @@ pub(super) fn set_simulated_time(now: Duration) {
     if SIMULATED_NOW.get().is_some() {
         SIMULATED_NOW.set(Some(now));
     }
+}
+
+/// Sets only the wall clock of this thread, or returns it to the kernel.
+pub(crate) fn override_wall_clock(now: Option<Duration>) {
+    WALL_CLOCK.set(now);
 }
 
 /// Returns the number of `getrandom` calls on this thread since [`enable_simulation_on_thread`].
@@ -183,7 +189,8 @@ pub(super) unsafe extern "C" fn clock_gettime(
     time: *mut libc::timespec,
 ) -> libc::c_int {
     let of_cpu = clock == libc::CLOCK_THREAD_CPUTIME_ID || clock == libc::CLOCK_PROCESS_CPUTIME_ID;
-    match SIMULATED_NOW.try_with(Cell::get).ok().flatten() {
+    let wall = || WALL_CLOCK.try_with(Cell::get).ok()?.filter(|_| clock == libc::CLOCK_REALTIME);
+    match SIMULATED_NOW.try_with(Cell::get).ok().flatten().or_else(wall) {
         Some(now) if !of_cpu => {
             let tv_sec = libc::time_t::try_from(now.as_secs()).unwrap_or(libc::time_t::MAX);
             let tv_nsec = libc::c_long::from(now.subsec_nanos().cast_signed());

@@ -22,6 +22,7 @@ use std::{panic::resume_unwind, thread, time::Duration};
 use jiff::Timestamp;
 use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
 
+pub(crate) use interpose::override_wall_clock;
 pub use process::run_with_fixed_entropy;
 pub use seed::Seed;
 

@@ -126,8 +126,8 @@ async fn run_api_server(flags: ApiServerFlags) -> Result<(), EnvtestError> {
             .map_err(|source| EnvtestError::Read { path: path.to_owned(), source })
     };
     let server = PemKeyPair { certificate: read(&flags.certificate)?, key: read(&flags.key)? };
-    let tls =
-        tls::tls_acceptor(&server, &read(&flags.client_ca)?).map_err(EnvtestError::Certificates)?;
+    let tls = crate::kubernetes::tls::tls_acceptor(&server, &read(&flags.client_ca)?)
+        .map_err(EnvtestError::Certificates)?;
     let listener = listen(flags.address).await?;
     #[expect(clippy::disallowed_methods, reason = "the tests compare with the system time")]
     let clock = Clock::starting_at(Timestamp::now());

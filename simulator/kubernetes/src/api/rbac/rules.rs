@@ -35,11 +35,11 @@ pub(super) fn rule_allows_request(rule: &Value, request: &RequestAttributes) -> 
 /// `*/scale` matches the `scale` subresource of any resource. The `*` in `pods/*` is not a wildcard.
 fn matches_resource(pattern: &str, request: &ResourceAttributes) -> bool {
     match pattern.split_once('/') {
-        None => pattern == "*" || (pattern == request.resource && request.subresource.is_empty()),
+        // An access review may name the subresource as part of the resource.
+        _ if request.subresource.is_empty() => pattern == "*" || pattern == request.resource,
+        None => pattern == "*",
         Some((resource, subresource)) => {
-            (resource == "*" || resource == request.resource)
-                && !subresource.is_empty()
-                && subresource == request.subresource
+            (resource == "*" || resource == request.resource) && subresource == request.subresource
         }
     }
 }

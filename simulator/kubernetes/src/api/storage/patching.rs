@@ -43,7 +43,7 @@ impl PatchKind {
 }
 
 impl ApiServer {
-    fn type_schema(&self, resource: &Resource) -> TypeSchema {
+    pub(crate) fn type_schema(&self, resource: &Resource) -> TypeSchema {
         match self.registry.find_crd_version(resource) {
             Some(version) => version.shape.clone(),
             None => TypeSchema::builtin_in_version(&resource.api_version(), &resource.kind),

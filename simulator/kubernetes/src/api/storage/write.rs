@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::{
@@ -69,6 +70,24 @@ impl ApiServer {
         Err(ApiError::new(500, "", "etcdserver: mvcc: database space exceeded"))
     }
 
+    /// Returns whether the running attempt must change nothing, and notes that it would have.
+    fn withhold_change(&mut self) -> bool {
+        self.has_withheld_change.as_mut().map(|it| *it = true).is_some()
+    }
+
+    /// Gives an object a new `resourceVersion`, as a change by another client would.
+    pub(crate) fn raise_resource_version(
+        &mut self,
+        now: Timestamp,
+        resource_id: &str,
+        (namespace, name): (&str, &str),
+    ) {
+        if let Some(object) = self.store.get(resource_id, namespace, name).map(|it| (**it).clone())
+        {
+            self.store.put(now, resource_id, object);
+        }
+    }
+
     /// Stores an object that is in a storage version, unless this is a dry run.
     pub(crate) fn store_unless_dry_run(
         &mut self,
@@ -76,7 +95,7 @@ impl ApiServer {
         resource: &Resource,
         object: Value,
     ) -> Arc<Value> {
-        if writer.dry_run {
+        if writer.dry_run || self.withhold_change() {
             return Arc::new(object);
         }
         let stored = self.store.put(writer.now, &resource.id, object);
@@ -93,7 +112,7 @@ impl ApiServer {
         resource: &Resource,
         final_state: Value,
     ) -> Arc<Value> {
-        if writer.dry_run {
+        if writer.dry_run || self.withhold_change() {
             return Arc::new(final_state);
         }
         let name = final_state.name().to_owned();

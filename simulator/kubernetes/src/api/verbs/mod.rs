@@ -5,6 +5,7 @@ mod binding;
 mod delay;
 mod delete;
 mod eviction;
+mod exec;
 pub(super) mod list;
 mod list_options;
 mod non_resource;

@@ -135,6 +135,16 @@ impl ApiServer {
         })
     }
 
+    /// Like [`Self::attempt_request`], but stores nothing. Also returns whether the request would have changed an object.
+    pub(crate) fn attempt_without_changes(
+        &mut self,
+        now: Timestamp,
+        request: &Request,
+    ) -> (ApiResponse, bool) {
+        self.has_withheld_change = Some(false);
+        (self.attempt_request(now, request), self.has_withheld_change.take() == Some(true))
+    }
+
     fn respond(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
         let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
@@ -222,6 +232,7 @@ impl ApiServer {
             ("create", "eviction") => self.handle_eviction(call, target),
             ("create", "binding") => self.handle_binding(call, target),
             ("create", "token") => self.handle_token_request(call, target),
+            ("get" | "create", "exec") => self.handle_exec(call, target),
             ("get", "log") => self.handle_log(call, target),
             _ => Err(ApiError::method_not_allowed()),
         }
@@ -261,7 +272,7 @@ impl ApiServer {
         if elsewhere {
             return Err(unknown(is_built_in(r)));
         }
-        if !has_subresource(r, subresource)? {
+        if !has_subresource(r, subresource, self.options.accepts_exec)? {
             return Err(match &name {
                 Some(name) if !is_built_in(r) => ApiError::not_found(r, name),
                 _ => ApiError::unknown_api_path(),
@@ -319,13 +330,14 @@ fn request_verb(call: &ApiCall, target: &ResourcePath) -> &'static str {
     }
 }
 
-fn has_subresource(resource: &Resource, subresource: &str) -> ApiResult<bool> {
+fn has_subresource(resource: &Resource, subresource: &str, accepts_exec: bool) -> ApiResult<bool> {
     let is_declared = resource.rules.subresources.iter().any(|(name, ..)| *name == subresource);
     match subresource {
         "" => Ok(true),
         "status" => Ok(resource.status),
         "scale" => Ok(resource.scale),
         "approval" | "binding" | "eviction" | "finalize" | "log" | "token" => Ok(is_declared),
+        "exec" if accepts_exec => Ok(is_declared),
         _ if is_declared => Err(ApiError::not_modelled(format!("{resource}/{subresource}"))),
         _ => Ok(false),
     }

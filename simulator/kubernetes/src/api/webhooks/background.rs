@@ -84,7 +84,7 @@ impl ApiServer {
     }
 }
 
-fn without_timestamps(value: Value) -> Value {
+pub(crate) fn without_timestamps(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
             fields.into_iter().map(|(name, it)| (name, without_timestamps(it))).collect()

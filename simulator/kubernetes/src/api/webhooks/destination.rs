@@ -2,9 +2,11 @@
 //!
 //! Invariants: a connection goes only to an address that the user wrote: a webhook's URL, the `externalName` of its
 //! Service, or an endpoint of that Service that is not a pod. Cluster IPs and pod IPs are never dialled, because they
-//! may belong to other machines on the real network.
+//! may belong to other machines on the real network. The exception is the pod of `simulator check`'s program, in a
+//! network namespace that has only loopback.
 
 use http::Uri;
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::transport::{CallFailure, Destination, Route};
@@ -20,6 +22,7 @@ impl ApiServer {
     pub(super) fn find_webhook_destination(
         &self,
         client_config: &Value,
+        now: Timestamp,
     ) -> Result<Destination, CallFailure> {
         let service = &client_config["service"];
         let (namespace, name) = (service.text("/namespace"), service.text("/name"));
@@ -48,7 +51,8 @@ impl ApiServer {
             )));
         }
         let ca_bundle = decode_base64(&client_config["caBundle"]).unwrap_or_default();
-        Ok(Destination { url, route: Route::Https { address, ca_bundle } })
+        let shared_time = self.webhooks.program_ip.is_some().then_some(now);
+        Ok(Destination { url, route: Route::Https { address, ca_bundle, shared_time } })
     }
 
     fn find_service_address(
@@ -63,17 +67,31 @@ impl ApiServer {
         if service["spec"]["type"] == "ExternalName" {
             return Ok((service.text("/spec/externalName").to_owned(), port));
         }
-        if service["spec"]["selector"].is_object() {
-            return Err(CallFailure::NotModelled(format!(
-                "the pods of the Service {namespace}/{name} run no program. Run the webhook outside the cluster, and \
-                 give it a URL or an ExternalName Service"
-            )));
-        }
         let exposed = service.items("/spec/ports").iter().find(|it| it["port"] == port);
         let exposed = exposed
             .ok_or_else(|| failed(format!("no service port {port} found for service {name:?}")))?;
+        if service["spec"]["selector"].is_object() {
+            return self.find_program_endpoint(service, exposed.text("/name")).ok_or_else(|| {
+                CallFailure::NotModelled(format!(
+                    "the pods of the Service {namespace}/{name} run no program. Run the webhook outside the cluster, \
+                     and give it a URL or an ExternalName Service"
+                ))
+            });
+        }
         self.find_manual_endpoint(namespace, name, exposed.text("/name"))
             .ok_or_else(|| failed(format!("no endpoints available for service {name:?}")))
+    }
+
+    /// Returns the address of the real program, if its pod is behind `service`.
+    fn find_program_endpoint(&self, service: &Value, port_name: &str) -> Option<(String, u16)> {
+        let ip = self.webhooks.program_ip.as_ref()?;
+        let endpoints = self.store.get(&ENDPOINTS.id, service.namespace(), service.name())?;
+        let subset = endpoints.items("/subsets").iter().find(|subset| {
+            let addresses = ["/addresses", "/notReadyAddresses"].map(|it| subset.items(it));
+            addresses.into_iter().flatten().any(|it| it["ip"] == **ip)
+        })?;
+        let port = subset.items("/ports").iter().find(|it| it.text("/name") == port_name)?;
+        Some((ip.clone(), port["port"].as_u64()?.try_into().ok()?))
     }
 
     /// Returns the first ready address in the EndpointSlices or the Endpoints of a Service without a selector.

@@ -11,6 +11,7 @@ use hyper::{
     client::conn::http1::{self, SendRequest},
 };
 use hyper_util::rt::TokioIo;
+use jiff::Timestamp;
 use parking_lot::Mutex;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
@@ -21,6 +22,7 @@ use rustls::{
     },
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
+    time_provider::TimeProvider,
 };
 use tokio::{net::TcpStream, runtime::Runtime, sync::Semaphore};
 use tokio_rustls::TlsConnector;
@@ -61,16 +63,11 @@ pub(super) async fn post(
     mut request: Request<Full<Bytes>>,
     timeout: Duration,
 ) -> HttpResult {
-    let url = request.uri().clone();
-    let name = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    request
-        .headers_mut()
-        .insert(header::HOST, url.authority().map_or("", |it| it.as_str()).parse()?);
-    *request.uri_mut() = url.path_and_query().map_or("/", |it| it.as_str()).parse()?;
+    let peer = address_request(address, ca_bundle, &mut request)?;
     let permit = CONNECTION_PERMITS.acquire().await?;
     let call = tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        let mut connection = take_connection(Peer { address, name, ca_bundle })?;
+        let mut connection = take_connection(peer)?;
         let Connection { peer, runtime, sender } = &mut connection;
         let reply = runtime
             .block_on(async { tokio::time::timeout(timeout, send(peer, sender, request)).await });
@@ -84,6 +81,43 @@ pub(super) async fn post(
         reply
     });
     call.await?
+}
+
+/// Like [`post`], for a server whose clock is that of the current runtime, and shows `now`.
+pub(super) async fn post_on_this_runtime(
+    address: (String, u16),
+    ca_bundle: Vec<u8>,
+    mut request: Request<Full<Bytes>>,
+    now: Timestamp,
+) -> HttpResult {
+    let peer = address_request(address, ca_bundle, &mut request)?;
+    let mut config = client_config(&peer.ca_bundle)?;
+    config.time_provider = Arc::new(FixedTime(now));
+    send(&peer, &mut Some(connect(&peer, config).await?), request).await
+}
+
+#[derive(Debug)]
+struct FixedTime(Timestamp);
+
+impl TimeProvider for FixedTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        self.0.as_duration().try_into().ok().map(UnixTime::since_unix_epoch)
+    }
+}
+
+/// Moves the host in the URL of `request` to its header, and returns the peer that must answer.
+fn address_request(
+    address: (String, u16),
+    ca_bundle: Vec<u8>,
+    request: &mut Request<Full<Bytes>>,
+) -> Result<Peer, BoxError> {
+    let url = request.uri().clone();
+    let name = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+    request
+        .headers_mut()
+        .insert(header::HOST, url.authority().map_or("", |it| it.as_str()).parse()?);
+    *request.uri_mut() = url.path_and_query().map_or("/", |it| it.as_str()).parse()?;
+    Ok(Peer { address, name, ca_bundle })
 }
 
 fn take_connection(peer: Peer) -> io::Result<Connection> {
@@ -110,7 +144,10 @@ async fn send(
 ) -> HttpResult {
     let reply = match send_if_open(sender, request).await? {
         Ok(reply) => reply,
-        Err(unsent) => sender.insert(connect(peer).await?).send_request(unsent).await?,
+        Err(unsent) => {
+            let connection = connect(peer, client_config(&peer.ca_bundle)?).await?;
+            sender.insert(connection).send_request(unsent).await?
+        }
     };
     // Like Go, accept a body that ends without TLS's close_notify, as Python's does. A truncated body is not valid JSON.
     let until_error =
@@ -136,13 +173,14 @@ async fn send_if_open(
 }
 
 async fn connect(
-    Peer { address: (host, port), name, ca_bundle }: &Peer,
+    Peer { address: (host, port), name, .. }: &Peer,
+    config: ClientConfig,
 ) -> Result<Sender, BoxError> {
     let name = ServerName::try_from(name.clone())?;
     let stream = TcpStream::connect((host.as_str(), *port)).await;
     let stream = stream.map_err(|it| format!("dial tcp {host}:{port}: connect: {}", it.kind()))?;
     stream.set_nodelay(true)?;
-    let stream = TlsConnector::from(client_config(ca_bundle)?).connect(name, stream).await;
+    let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     let stream = stream.map_err(|it| describe_handshake_error(&it))?;
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
@@ -163,25 +201,19 @@ fn describe_handshake_error(error: &io::Error) -> String {
     }
 }
 
-fn client_config(ca_bundle: &[u8]) -> Result<Arc<ClientConfig>, BoxError> {
+fn client_config(ca_bundle: &[u8]) -> Result<ClientConfig, BoxError> {
     let bundle: Vec<CertificateDer> = CertificateDer::pem_slice_iter(ca_bundle).flatten().collect();
     let mut roots = RootCertStore::empty();
     if roots.add_parsable_certificates(bundle.iter().cloned()).0 == 0 {
         return Err(UNKNOWN_AUTHORITY.into());
     }
-    #[allow(
-        deprecated,
-        reason = "only recent versions of rustls deprecate ring, for lack of post-quantum key exchange"
-    )]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crate::tls::crypto_provider();
     let chains =
         WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider)).build()?;
     let builder =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let verifier = Arc::new(BundleVerifier { bundle, chains });
-    Ok(Arc::new(
-        builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth(),
-    ))
+    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
 /// Verifies a certificate as Go does, which also trusts one that is in the bundle itself. envtest relies on that, and

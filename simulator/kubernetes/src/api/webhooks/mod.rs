@@ -17,7 +17,7 @@ mod reply;
 mod review;
 mod transport;
 
-use std::{cell::RefCell, collections::BTreeMap, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, net::Ipv4Addr, time::Duration};
 
 use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
@@ -31,7 +31,9 @@ use self::{
     background::ControllerWrites,
     transport::{CallFailure, WebhookCall},
 };
-pub(crate) use self::{reply::collect_reply, transport::WebhookHandler};
+pub(crate) use self::{
+    background::without_timestamps, reply::collect_reply, transport::WebhookHandler,
+};
 use super::{
     ApiError, ApiResult, ApiServer, names,
     resource::{MUTATING_WEBHOOK_CONFIGURATIONS, VALIDATING_WEBHOOK_CONFIGURATIONS},
@@ -53,6 +55,8 @@ pub(super) struct Webhooks {
     /// The in-process stand-ins for Services, by namespace and name.
     handlers: BTreeMap<(String, String), WebhookHandler>,
     allows_connections: bool,
+    /// The address of the one pod that runs a real program.
+    program_ip: Option<String>,
     /// The exchange of the attempt that is running. Reads call conversion webhooks, so they have to change it too.
     current: RefCell<Option<Exchange>>,
     controller_writes: ControllerWrites,
@@ -123,6 +127,11 @@ impl ApiServer {
     /// fail, so that a simulation never reaches a real network.
     pub fn allow_webhook_connections(&mut self) {
         self.webhooks.allows_connections = true;
+    }
+
+    /// Sends the calls for a Service that selects the pod with `ip` to a real server at that address.
+    pub(crate) fn route_webhooks_to_pod(&mut self, ip: Ipv4Addr) {
+        self.webhooks.program_ip = Some(ip.to_string());
     }
 
     pub(crate) fn set_webhook_handler(
@@ -247,7 +256,7 @@ impl ApiServer {
         }
         let mut review = build_review();
         review["request"]["uid"] = names::generate_uid(&mut exchange.review_uids).into();
-        let call = match self.find_webhook_destination(client_config) {
+        let call = match self.find_webhook_destination(client_config, exchange.now) {
             Ok(destination) => WebhookCall { destination, timeout, review },
             Err(why) => return Ok(Err(why)),
         };

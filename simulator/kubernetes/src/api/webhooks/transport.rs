@@ -41,6 +41,8 @@ pub(super) enum Route {
     Https {
         address: (String, u16),
         ca_bundle: Vec<u8>,
+        /// The current time, if the server runs on the clock of this runtime.
+        shared_time: Option<jiff::Timestamp>,
     },
 }
 
@@ -89,7 +91,13 @@ impl WebhookCall {
                 reply.unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.into()))
             }
             #[cfg(feature = "tls")]
-            Route::Https { address, ca_bundle } => {
+            Route::Https { address, ca_bundle, shared_time: Some(now) } => {
+                let reply = super::https::post_on_this_runtime(address, ca_bundle, request, now);
+                let reply = tokio::time::timeout(timeout, reply).await;
+                reply.unwrap_or_else(|_| Err(TIMEOUT_MESSAGE.into()))
+            }
+            #[cfg(feature = "tls")]
+            Route::Https { address, ca_bundle, shared_time: None } => {
                 super::https::post(address, ca_bundle, request, timeout).await
             }
             #[cfg(not(feature = "tls"))]

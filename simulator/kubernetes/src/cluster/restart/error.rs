@@ -2,7 +2,6 @@
 
 use std::{fmt, io};
 
-use super::state::describe_test_step;
 use crate::cluster::{ApiRequest, request::format_request_list};
 
 /// A failed restart check. `Debug` prints the message, so that `unwrap` is readable.
@@ -12,6 +11,8 @@ pub struct RestartError {
     /// The controller's last write before its restart, as (1-based write number, request). `None` if the check failed
     /// without a restart.
     pub restart: Option<(usize, Box<ApiRequest>)>,
+    /// The fault, if it was one that only [`every_fault`](super::RestartCheck::every_fault) adds.
+    pub other_fault: Option<String>,
     pub failure: RestartFailure,
 }
 
@@ -79,23 +80,28 @@ pub enum RestartFailure {
     Runtime(#[source] io::Error),
 }
 
+pub(super) fn describe_test_step(number: usize) -> String {
+    if number == 0 { "the setup".to_owned() } else { format!("step {number}") }
+}
+
 impl From<RestartFailure> for RestartError {
     fn from(failure: RestartFailure) -> Self {
-        Self { restart: None, failure }
+        Self { restart: None, other_fault: None, failure }
     }
 }
 
 impl fmt::Display for RestartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.restart {
-            Some((number, write)) => {
+        match (&self.other_fault, &self.restart) {
+            (Some(fault), _) => writeln!(f, "the check failed with this fault: {fault}")?,
+            (None, Some((number, write))) => {
                 writeln!(
                     f,
                     "the check failed when the controller was restarted after write {number} \
                      ({write}):"
                 )?;
             }
-            None => writeln!(f, "the check failed before any controller restart:")?,
+            (None, None) => writeln!(f, "the check failed before any controller restart:")?,
         }
         write!(f, "{}", self.failure)
     }

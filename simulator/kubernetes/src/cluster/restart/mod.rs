@@ -6,37 +6,32 @@
 
 mod error;
 mod panics;
-mod process;
-mod state;
 
 use std::{
-    collections::BTreeSet, convert::Infallible, panic::resume_unwind, thread, time::Duration,
+    panic::{AssertUnwindSafe, resume_unwind},
+    thread,
+    time::Duration,
 };
 
-use futures::future::LocalBoxFuture;
-use tokio::time::{sleep, timeout};
+use futures::{FutureExt, future::LocalBoxFuture};
+use tokio::time::timeout;
 
+use self::error::describe_test_step;
 pub use self::error::{RestartError, RestartFailure};
-pub(super) use self::process::ControllerProcess;
-use self::{
-    process::ControllerWriteLog,
-    state::{CreationStepByObjectUid, ObjectsSnapshot},
-};
 use super::{
     ApiRequest, ApiService, Cluster,
-    service::{ApiCaller, ServiceAccountRef},
+    search::{
+        Check, ControllerExit, PlannedFault, Reference, Rules, RunFailure, RunRecord, StepError,
+        Subject, Trial, format_differences, plan_faults,
+    },
+    service::ServiceAccountRef,
 };
 
 /// The default time without writes after which a controller counts as done. It is longer than the common requeue
 /// interval of five minutes.
 const DEFAULT_NO_WRITES_PERIOD: Duration = Duration::from_secs(6 * 60);
-/// The time limit for the controller to stop writing after a test step, as a multiple of `RestartCheck::quiet_period`.
-const STEP_TIMEOUT_IN_QUIET_PERIODS: u32 = 10;
-/// A run fails once the controller has attempted more writes than this. Otherwise a controller that writes in an
-/// endless loop would take minutes of real time to reach the step's timeout.
-const MAX_CONTROLLER_WRITES_PER_TEST_RUN: usize = 1_000;
-/// The delay between killing the controller under test and starting it again.
-const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// The time limit for the setup, as a multiple of `RestartCheck::quiet_period`.
+const SETUP_TIMEOUT_IN_QUIET_PERIODS: u32 = 10;
 /// The stack size of the thread that runs a [`RestartCheck`]. It is large because controller futures need a lot of
 /// stack in debug builds.
 const RESTART_CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
@@ -50,7 +45,8 @@ const RESTART_CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
 /// A *write* is a request that changes an object other than an Event or a Lease. The comparison ignores those two
 /// kinds, and values that the cluster assigns: UIDs, resource versions, generations, managed fields, timestamps,
 /// generated name suffixes, IP addresses, node ports, container IDs and the node of a pod. Deleting and
-/// recreating an object from an earlier step of the test does count as a difference.
+/// recreating an object does count as a difference. The order of a list does not count if the list has merge keys, or is
+/// in a status.
 #[must_use = "call `run`"]
 pub struct RestartCheck<'a> {
     setup: Box<dyn AsyncTestStep + 'a>,
@@ -59,6 +55,7 @@ pub struct RestartCheck<'a> {
     account: Option<ServiceAccountRef>,
     ignored: Vec<(String, String)>,
     quiet_period: Duration,
+    tries_every_fault: bool,
 }
 
 /// The setup or a later step of a test. This trait exists because `AsyncFn(&Cluster)` cannot be a trait object.
@@ -70,12 +67,6 @@ impl<F: AsyncFn(&Cluster) + Send> AsyncTestStep for F {
     fn run<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, ()> {
         Box::pin(self(cluster))
     }
-}
-
-struct RestartCheckRunOutcome {
-    /// Snapshots of the cluster after the test's setup and after each step, taken once the controller stopped writing.
-    states: Vec<ObjectsSnapshot>,
-    writes: usize,
 }
 
 impl<'a> RestartCheck<'a> {
@@ -94,6 +85,7 @@ impl<'a> RestartCheck<'a> {
             account: None,
             ignored: Vec::new(),
             quiet_period: DEFAULT_NO_WRITES_PERIOD,
+            tries_every_fault: false,
         }
     }
 
@@ -117,12 +109,19 @@ impl<'a> RestartCheck<'a> {
     }
 
     /// Sets how long the controller must go without writing to count as finished. The default is six minutes of virtual
-    /// time. Failed writes count as writing too, except for `AlreadyExists` and `NotFound` errors.
+    /// time. Failed writes count as writing too, except for `AlreadyExists` and `NotFound` errors. A write that
+    /// only renews a timestamp, at most every 10 s, does not count.
     ///
     /// After each test step, the controller has ten times this period to finish. The check fails if the controller
-    /// takes longer, or makes more than 1,000 writes in one run.
+    /// takes longer, or makes more than 1,000 writes in one step.
     pub fn quiet_period(self, quiet_period: Duration) -> Self {
         Self { quiet_period, ..self }
+    }
+
+    /// Also tries the other faults of `simulator check`: a crash before each write, a lost reply, a 500 and a 409,
+    /// lagging and expired watches, stale caches, and steps while the controller is down.
+    pub fn every_fault(self) -> Self {
+        Self { tries_every_fault: true, ..self }
     }
 
     /// Runs the check, and returns the writes after which the controller was restarted.
@@ -146,130 +145,136 @@ impl<'a> RestartCheck<'a> {
     }
 
     fn compare_runs_with_and_without_restart(&self) -> Result<Vec<ApiRequest>, RestartError> {
-        let expected = self.run_test_on_fresh_cluster(&ControllerWriteLog::killing_after(None))?;
+        let rules = Rules {
+            quiet_period: self.quiet_period,
+            ignored: self.ignored.clone().into(),
+            invariants: Vec::new(),
+            account: self.account.clone(),
+        };
+        let run_reference = || check_run(self.run_trial(&rules, None, &mut None)?);
         // A second undisturbed run keeps random values from being blamed on a restart.
-        let repeated = self.run_test_on_fresh_cluster(&ControllerWriteLog::killing_after(None))?;
-        if let Some(diff) = state::describe_first_mismatch(&expected.states, &repeated.states) {
+        let references = [run_reference()?, run_reference()?];
+        let mut reference = Reference::default();
+        references[0].steps.iter().for_each(|(step, record)| reference.learn(*step, record));
+        if let Some(diff) = describe_first_mismatch(&reference, &references[1], None) {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
-        for number in 1..=expected.writes.max(repeated.writes) {
-            let log = ControllerWriteLog::killing_after(Some(number));
-            let failed = |failure| RestartError { restart: log.last_write_before_kill(), failure };
-            let actual = self.run_test_on_fresh_cluster(&log).map_err(failed)?;
-            if let Some(diff) = state::describe_first_mismatch(&expected.states, &actual.states) {
-                return Err(failed(match log.last_write_before_kill() {
-                    Some(_) => RestartFailure::Diverged { diff },
-                    None => RestartFailure::NotRepeatable { diff },
-                }));
+        for fault in plan_faults(&references).into_iter().map(|it| it.fault) {
+            if fault.is_crash_after_write() {
+                restarts.extend(self.try_fault(&rules, &reference, &fault)?);
+            } else if self.tries_every_fault {
+                self.try_fault(&rules, &reference, &fault)?;
             }
-            restarts.extend(log.last_write_before_kill().map(|it| *it.1));
         }
         if restarts.is_empty() { Err(RestartFailure::NeverWrote.into()) } else { Ok(restarts) }
     }
 
-    fn run_test_on_fresh_cluster(
+    /// Returns the write that the fault hit.
+    fn try_fault(
         &self,
-        log: &ControllerWriteLog,
-    ) -> Result<RestartCheckRunOutcome, RestartFailure> {
+        rules: &Rules,
+        reference: &Reference,
+        fault: &PlannedFault,
+    ) -> Result<Option<ApiRequest>, RestartError> {
+        let mut write = None;
+        let run = self.run_trial(rules, Some(fault), &mut write).and_then(check_run);
+        let failure = match run.map(|it| (describe_first_mismatch(reference, &it, Some(fault)), it))
+        {
+            Ok((None, _)) => return Ok(write.map(|it| it.1)),
+            Ok((Some(diff), run)) if run.has_fault_occurred => RestartFailure::Diverged { diff },
+            Ok((Some(diff), _)) => return Err(RestartFailure::NotRepeatable { diff }.into()),
+            Err(failure) => failure,
+        };
+        let other_fault = (!fault.is_crash_after_write()).then(|| fault.to_string());
+        let restart = write.filter(|_| other_fault.is_none()).map(|it| (it.0, Box::new(it.1)));
+        Err(RestartError { restart, other_fault, failure })
+    }
+
+    /// Runs a trial in a new cluster. Sets `faulted_write` even if the trial has panicked.
+    fn run_trial(
+        &self,
+        rules: &Rules,
+        fault: Option<&PlannedFault>,
+        faulted_write: &mut Option<(usize, ApiRequest)>,
+    ) -> Result<RunRecord, RestartFailure> {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().start_paused(true).build();
         let runtime = runtime.map_err(RestartFailure::Runtime)?;
         let run = async {
             let cluster = Cluster::start();
-            self.run_step(&cluster, 0, &*self.setup).await?;
-            let mut ages = CreationStepByObjectUid::default();
-            ages.record_new_objects(&cluster.server.api.lock(), "by the setup");
-            let outcome = tokio::select! {
-                biased;
-                Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
-                () = log.wait_until_write_attempts_exceed(MAX_CONTROLLER_WRITES_PER_TEST_RUN) => Err(log.never_settled_error()),
-                outcome = self.run_steps(&cluster, log, ages) => outcome,
-            };
-            let requests = cluster.denied_requests();
-            if !requests.is_empty() {
-                return Err(RestartFailure::Denied { requests });
-            }
-            fail_on_unsupported_features(log.unsupported_requests())?;
-            outcome
+            let limit = self.quiet_period.saturating_mul(SETUP_TIMEOUT_IN_QUIET_PERIODS);
+            let setup = timeout(limit.max(Duration::from_secs(10)), self.setup.run(&cluster)).await;
+            setup.map_err(|_| RestartFailure::StepTimedOut { step: 0 })?;
+            let record = Trial { rules, fault, reference: None, settles_early: false }
+                .run(&cluster, self)
+                .await;
+            faulted_write.clone_from(&record.faulted_write);
+            Ok(record)
         };
         panics::catch_all_panics(|| runtime.block_on(run))
             .map_err(|message| RestartFailure::Panicked { message })?
     }
+}
 
-    async fn supervise_controller(
-        &self,
-        cluster: &Cluster,
-        log: &ControllerWriteLog,
-    ) -> Result<Infallible, RestartFailure> {
-        loop {
-            let process = log.new_controller_process();
-            let (account, client_process) = (self.account.clone(), Some(process.clone()));
-            let caller = ApiCaller::Controller { account, process: client_process };
-            tokio::select! {
-                biased;
-                () = process.wait_until_killed() => {}
-                () = (self.controller)(cluster.server.service(caller)) => {
-                    return Err(RestartFailure::Returned);
-                }
-            }
-            sleep(RESTART_DELAY).await;
-        }
+impl Subject for RestartCheck<'_> {
+    fn last_step(&self) -> usize {
+        self.steps.len()
     }
 
-    async fn run_steps(
-        &self,
-        cluster: &Cluster,
-        log: &ControllerWriteLog,
-        mut creation_steps: CreationStepByObjectUid,
-    ) -> Result<RestartCheckRunOutcome, RestartFailure> {
-        let mut states = Vec::new();
-        let steps = self.steps.iter().map(Some);
-        for (number, step) in std::iter::once(None).chain(steps).enumerate() {
-            if let Some(step) = step {
-                self.run_step(cluster, number, &**step).await?;
-            }
-            self.wait_until_settled(log).await?;
-            let api = cluster.server.api.lock();
-            fail_on_unsupported_features(state::unmodelled_features_from_events(&api))?;
-            let when = format!("after {}", state::describe_test_step(number));
-            creation_steps.record_new_objects(&api, &when);
-            let generated = log.generated_object_names();
-            states.push(ObjectsSnapshot::capture(&api, generated, &creation_steps, &self.ignored));
-        }
-        Ok(RestartCheckRunOutcome { states, writes: log.write_count() })
+    fn apply_step<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        step: usize,
+    ) -> LocalBoxFuture<'a, Result<(), StepError>> {
+        self.steps[step - 1].run(cluster).map(Ok).boxed_local()
     }
 
-    async fn run_step(
-        &self,
-        cluster: &Cluster,
-        step_number: usize,
-        step: &(dyn AsyncTestStep + 'a),
-    ) -> Result<(), RestartFailure> {
-        let finished = timeout(self.step_timeout(), step.run(cluster)).await;
-        finished.map_err(|_| RestartFailure::StepTimedOut { step: step_number })
-    }
-
-    async fn wait_until_settled(&self, log: &ControllerWriteLog) -> Result<(), RestartFailure> {
-        let next_attempt = || log.wait_until_write_attempts_exceed(log.attempted_write_count());
-        let quiet = async {
-            while timeout(self.required_time_without_writes(), next_attempt()).await.is_ok() {}
+    fn run_controller<'a>(
+        &'a self,
+        _: &'a Cluster,
+        service: ApiService,
+    ) -> LocalBoxFuture<'a, ControllerExit> {
+        let run = async move {
+            let outcome =
+                AssertUnwindSafe(async { (self.controller)(service).await }).catch_unwind();
+            // The panic hook has the message, and the trial still has to say which write came before.
+            let _ = outcome.await;
+            ControllerExit { message: String::new(), is_failure: true }
         };
-        timeout(self.step_timeout(), quiet).await.map_err(|_| log.never_settled_error())
-    }
-
-    /// Returns how long the controller must go without writing to count as finished. Includes [`RESTART_DELAY`], so
-    /// that a controller that is waiting to be restarted does not count as finished.
-    fn required_time_without_writes(&self) -> Duration {
-        self.quiet_period.saturating_add(RESTART_DELAY)
-    }
-
-    fn step_timeout(&self) -> Duration {
-        self.required_time_without_writes().saturating_mul(STEP_TIMEOUT_IN_QUIET_PERIODS)
+        run.boxed_local()
     }
 }
 
-fn fail_on_unsupported_features(unserved: BTreeSet<String>) -> Result<(), RestartFailure> {
-    let what: Vec<String> = unserved.into_iter().collect();
-    if what.is_empty() { Ok(()) } else { Err(RestartFailure::NotServed { what }) }
+/// Fails unless the run has states that can be compared.
+fn check_run(run: RunRecord) -> Result<RunRecord, RestartFailure> {
+    if !run.denied.is_empty() {
+        return Err(RestartFailure::Denied { requests: run.denied.into_iter().collect() });
+    }
+    let what: Vec<String> = run.not_modelled.union(&run.unknown_resources).cloned().collect();
+    match run.failure {
+        _ if !what.is_empty() => Err(RestartFailure::NotServed { what }),
+        None => Ok(run),
+        Some((_, RunFailure::NeverSettled { last_writes } | RunFailure::Loop { last_writes })) => {
+            Err(RestartFailure::NeverSettled { last_writes })
+        }
+        Some((_, RunFailure::Exited { .. })) => Err(RestartFailure::Returned),
+        Some((step, _)) => Err(RestartFailure::StepTimedOut { step }),
+    }
+}
+
+/// Compares the state after the setup and after each step, and describes the first mismatch.
+fn describe_first_mismatch(
+    reference: &Reference,
+    run: &RunRecord,
+    fault: Option<&PlannedFault>,
+) -> Option<String> {
+    // A restart alone has to lead to exactly the same objects.
+    let is_strict = fault.is_none_or(PlannedFault::is_crash_after_write);
+    run.steps.iter().find_map(|(step, record)| {
+        let mut differences = reference.compare(*step, record, fault);
+        differences.retain(|it| it.minor.is_none() || (is_strict && it.check == Check::State));
+        let (when, lines) = (describe_test_step(*step), format_differences(&differences));
+        (!lines.is_empty()).then(|| format!("after {when}:\n{}", lines.join("\n")))
+    })
 }

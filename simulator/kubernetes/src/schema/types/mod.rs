@@ -7,6 +7,7 @@
 //! allows arbitrary content there ([`MergeShape::Open`]).
 
 mod builtin_schemas;
+mod keyed_lists;
 mod open_api;
 
 use std::{

@@ -1,5 +1,7 @@
 //! A CEL expression over JSON values without a schema, such as one of a webhook's `matchConditions`.
 
+use std::collections::BTreeSet;
+
 use kube_cel::cel::Value as CelValue;
 use serde_json::Value;
 
@@ -11,6 +13,10 @@ pub(crate) struct CelCondition(CelProgram);
 impl CelCondition {
     pub(crate) fn compile(source: &str) -> Result<Self, String> {
         CelProgram::compile_for_api_server(source).map(Self).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn variables(&self) -> BTreeSet<String> {
+        self.0.parsed.references().variables().into_iter().map(str::to_owned).collect()
     }
 
     pub(crate) fn evaluate(&self, variables: &[(&str, &Value)]) -> Result<bool, String> {

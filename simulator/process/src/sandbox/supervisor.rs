@@ -22,12 +22,10 @@ use nix::{
     unistd::{Pid, alarm, getegid, geteuid},
 };
 
-use super::{
-    permission::SandboxError,
-    sandbox::{NamespaceSandbox, SUPERVISOR_PID_ENV},
-};
+use super::{SUPERVISOR_PID_ENV, permission::SandboxError};
 
-use crate::stop_signal::EXIT_WITH_PARENT_ENV;
+/// The environment variable that makes a child process running a scenario exit when its parent process exits.
+pub const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 
 /// Time the sandboxed process has to exit after a signal before it is killed.
 const KILL_GRACE_PERIOD_SECONDS: u32 = 3;
@@ -35,32 +33,9 @@ const KILL_GRACE_PERIOD_SECONDS: u32 = 3;
 const FORWARDED_SIGNALS: [Signal; 4] =
     [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
-pub enum SandboxProcessRole {
-    /// The re-executed command, inside the sandbox.
-    Inside(NamespaceSandbox),
-    /// This is the parent process, outside the sandbox. The sandboxed child has finished with this exit code.
-    Outside(ExitCode),
-}
-
-/// Re-executes the current command in new network, mount and PID namespaces, plus a user namespace unless it runs as
-/// root.
-///
-/// Call this at the start of `main`: a multithreaded process cannot create a user namespace.
-///
-/// # Errors
-///
-/// If this user may not create namespaces. The message says how to allow it.
-pub fn enter_sandbox() -> Result<SandboxProcessRole, SandboxError> {
-    if let Some(sandbox) = NamespaceSandbox::init_if_inside_sandbox()? {
-        return Ok(SandboxProcessRole::Inside(sandbox));
-    }
-    create_namespaces()?;
-    supervise().map(SandboxProcessRole::Outside).map_err(|source| SandboxError::Start { source })
-}
-
 /// Creates the sandbox's Linux namespaces and moves this process into them. The PID namespace is an exception: only
 /// children of this process enter it.
-fn create_namespaces() -> Result<(), SandboxError> {
+pub(super) fn create_namespaces() -> Result<(), SandboxError> {
     let ours = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWPID
@@ -99,7 +74,7 @@ fn retry_until_single_threaded(attempt: impl Fn() -> nix::Result<()>) -> nix::Re
 }
 
 /// Runs the current command in the sandbox, forwards signals to it, and returns its exit code.
-fn supervise() -> io::Result<ExitCode> {
+pub(super) fn supervise() -> io::Result<ExitCode> {
     let mut awaited: SigSet = FORWARDED_SIGNALS.into_iter().collect();
     awaited.add(Signal::SIGCHLD);
     awaited.add(Signal::SIGALRM);

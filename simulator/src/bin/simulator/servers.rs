@@ -1,8 +1,8 @@
-//! The `simulator` command-line interface.
+//! The commands that run servers in real time.
 
 use std::{fmt::Display, io, net::SocketAddr, path::PathBuf, process::ExitCode};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Subcommand};
 use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
 use simulator::{
     etcd::Version,
@@ -18,19 +18,8 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-/// A simulated Kubernetes cluster whose pods run simulated etcd.
-#[derive(Parser)]
-#[command(name = "simulator", version)]
-struct Cli {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub(crate) enum ServerCommand {
     /// Try the etcd operator with kubectl, in a simulated Kubernetes cluster that includes an S3 bucket.
     Playground(PlaygroundArgs),
     /// Run a simulated Kubernetes cluster in real time, for use with kubectl and operators.
@@ -48,7 +37,7 @@ enum Command {
 }
 
 #[derive(Args)]
-struct PlaygroundArgs {
+pub(crate) struct PlaygroundArgs {
     /// The address on which the API server listens, without authentication. Port 0 selects a free port.
     #[arg(long, default_value = "127.0.0.1:0", value_name = "ADDRESS")]
     listen: SocketAddr,
@@ -58,7 +47,7 @@ struct PlaygroundArgs {
 }
 
 #[derive(Args)]
-struct EtcdMemberArgs {
+pub(crate) struct EtcdMemberArgs {
     /// The etcd version to simulate, for example 3.6.16.
     version: Version,
     /// Command-line flags to pass to etcd.
@@ -67,7 +56,7 @@ struct EtcdMemberArgs {
 }
 
 #[derive(Args)]
-struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// The address on which the API server listens.
     #[arg(long, default_value = "127.0.0.1:6443", value_name = "ADDRESS")]
     listen: SocketAddr,
@@ -98,7 +87,22 @@ struct ServeArgs {
     verbose: bool,
 }
 
-fn main() -> ExitCode {
+/// Runs the envtest program under whose name this executable was started, if any.
+pub(crate) fn run_as_envtest_program() -> Option<ExitCode> {
+    let mut arguments = std::env::args_os();
+    let program = EnvtestProgram::from_path(arguments.next()?.as_ref())?;
+    let arguments: Vec<String> = arguments.map(|it| it.to_string_lossy().into_owned()).collect();
+    Some(with_runtime(|runtime| {
+        let result = runtime.block_on(program.run(&arguments));
+        result.map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS)
+    }))
+}
+
+pub(crate) fn run(command: ServerCommand) -> ExitCode {
+    with_runtime(|runtime| run_command(runtime, command))
+}
+
+fn with_runtime(run: impl FnOnce(&Runtime) -> ExitCode) -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
     // A simulated member has seven real sockets, and the usual soft limit is 1,024 files. Without the rise, small clusters still work.
     let _ = getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most));
@@ -108,35 +112,25 @@ fn main() -> ExitCode {
             return print_error_and_fail(format_args!("start the tokio runtime: {error}"));
         }
     };
-    let mut arguments = std::env::args_os();
-    let exit_code = match arguments.next().and_then(|it| EnvtestProgram::from_path(it.as_ref())) {
-        Some(program) => {
-            let arguments: Vec<String> =
-                arguments.map(|it| it.to_string_lossy().into_owned()).collect();
-            runtime
-                .block_on(program.run(&arguments))
-                .map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS)
-        }
-        None => run_command(&runtime, Cli::parse().command),
-    };
+    let exit_code = run(&runtime);
     // Do not wait for webhook calls that are still in progress.
     runtime.shutdown_background();
     exit_code
 }
 
-fn run_command(runtime: &Runtime, command: Command) -> ExitCode {
+fn run_command(runtime: &Runtime, command: ServerCommand) -> ExitCode {
     match command {
-        Command::Envtest { folder } => {
+        ServerCommand::Envtest { folder } => {
             write_envtest_assets(&folder).map_or_else(print_error_and_fail, |folder| {
                 println!("{}", folder.display());
                 ExitCode::SUCCESS
             })
         }
-        Command::Playground(flags) => runtime
+        ServerCommand::Playground(flags) => runtime
             .block_on(run_playground(flags))
             .map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS),
-        Command::Serve(flags) => run_serve(runtime, flags),
-        Command::Etcd(member) => run_etcd(runtime, member),
+        ServerCommand::Serve(flags) => run_serve(runtime, flags),
+        ServerCommand::Etcd(member) => run_etcd(runtime, member),
     }
 }
 

@@ -38,7 +38,9 @@ impl SandboxError {
         }
     }
 
-    pub(super) fn from_failed_step(step: &'static str, source: io::Error) -> Self {
+    /// Returns the error for `step`, which reads after "failed to". A refusal gets advice.
+    #[must_use]
+    pub fn from_failed_step(step: &'static str, source: io::Error) -> Self {
         let errno = source.raw_os_error().map(Errno::from_raw);
         let is_denied = matches!(errno, Some(Errno::EPERM | Errno::EACCES | Errno::ENOSPC));
         let setting = |path: &str| fs::read_to_string(path).ok();

@@ -1,0 +1,186 @@
+//! Decides what is wrong with one trial, and when two trials show the same thing.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use simulator_kubernetes::search::{
+    Check, Difference, PlannedFault, Reference, RunFailure, format_differences,
+};
+
+use crate::{inputs::Steps, pod::Panic, trial::TrialResult};
+
+const MAX_DIFFERENCES_SHOWN: usize = 25;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FindingKind {
+    State,
+    Recreation,
+    Exec,
+    NeverSettles,
+    WriteLoop,
+    Panic,
+    CrashLoop,
+    LeftBehind,
+    Invariant,
+    StepRejected,
+}
+
+/// Alarms with the same cause are one finding.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Cause {
+    pub(crate) kind: FindingKind,
+    subjects: BTreeSet<String>,
+    /// Repeated decisions of different steps are different bugs, even if they hit the same object.
+    cached_step: Option<usize>,
+}
+
+impl Cause {
+    /// A race may add or remove a consequence, so a repetition need not be identical.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        self == other || !self.subjects.is_disjoint(&other.subjects)
+    }
+}
+
+/// Something that went wrong in one trial. It is a finding once it has been repeated.
+#[derive(Clone, Debug)]
+pub(crate) struct Alarm {
+    pub(crate) cause: Cause,
+    /// `None` if it happened without a fault, or before it.
+    pub(crate) fault: Option<PlannedFault>,
+    pub(crate) step: usize,
+    pub(crate) summary: String,
+    pub(crate) details: Vec<String>,
+    pub(crate) requests: Vec<String>,
+    pub(crate) log: Vec<String>,
+}
+
+struct Symptom {
+    kind: FindingKind,
+    subjects: Vec<String>,
+    summary: String,
+    details: Vec<String>,
+}
+
+/// Returns the trial's alarm, if it has one.
+pub(crate) fn find_alarm(
+    result: &TrialResult,
+    fault: Option<&PlannedFault>,
+    reference: &Reference,
+    steps: &Steps,
+) -> Option<Alarm> {
+    let record = &result.record;
+    let fault = fault.filter(|_| record.has_fault_occurred);
+    let last_settled = record.steps.last_key_value().map_or(0, |(step, _)| *step);
+    let step = record.failure.as_ref().map_or(last_settled, |(step, _)| *step);
+    let leftovers =
+        || describe_leftovers(&record.steps.get(&steps.deletion_step())?.remaining_objects);
+    let (step, symptom) = match (&result.log.panic, &record.failure, fault) {
+        (Some(panic), ..) => (step, describe_panic(panic)),
+        (None, _, None) if let Some(symptom) = leftovers() => (steps.deletion_step(), symptom),
+        (None, Some((_, failure)), _) => (step, describe_failure(failure)),
+        (None, None, Some(planned)) if step >= planned.last_step() => {
+            (step, describe_differences(reference.compare(step, record.steps.get(&step)?, fault))?)
+        }
+        (None, None, _) => return None,
+    };
+    let Symptom { kind, subjects, summary, details } = symptom;
+    let cached_step =
+        fault.and_then(PlannedFault::cached_step).filter(|_| kind == FindingKind::Recreation);
+    let (cause, fault) =
+        (Cause { kind, subjects: subjects.into_iter().collect(), cached_step }, fault.cloned());
+    let requests = match record.steps.get(&step).filter(|_| kind == FindingKind::LeftBehind) {
+        Some(deletion) => deletion.last_requests.clone(),
+        None => record.last_requests.clone(),
+    };
+    let log = result.log.last_lines.iter().cloned().collect();
+    Some(Alarm { cause, fault, step, summary, details, requests, log })
+}
+
+fn describe_panic(Panic { lines }: &Panic) -> Symptom {
+    // Times, addresses and the IDs of reconciles differ in every run.
+    let words = lines[0].split_whitespace().filter(|it| !it.contains(|c: char| c.is_ascii_digit()));
+    let subject = words.take(12).collect::<Vec<_>>().join(" ");
+    let summary = "the controller panics".to_owned();
+    Symptom { kind: FindingKind::Panic, subjects: vec![subject], summary, details: lines.clone() }
+}
+
+fn describe_leftovers(objects: &BTreeSet<String>) -> Option<Symptom> {
+    let subjects: Vec<String> = objects.iter().cloned().collect();
+    let summary = format!("the deletion leaves {} behind", name_some(&subjects)?);
+    Some(Symptom { kind: FindingKind::LeftBehind, details: subjects.clone(), subjects, summary })
+}
+
+fn describe_failure(failure: &RunFailure) -> Symptom {
+    use FindingKind::{CrashLoop, Invariant, NeverSettles, Panic, StepRejected, WriteLoop};
+    let one = |line: &String| vec![line.clone()];
+    let (kind, summary, details) = match failure {
+        RunFailure::NeverSettled { last_writes } => {
+            (NeverSettles, "the controller never settles", last_writes.clone())
+        }
+        RunFailure::Loop { last_writes } => {
+            (WriteLoop, "the controller repeats requests in a loop", last_writes.clone())
+        }
+        RunFailure::Exited { message } => (Panic, "the controller fails", one(message)),
+        RunFailure::KeepsExiting { message } => {
+            (CrashLoop, "the controller keeps exiting", one(message))
+        }
+        RunFailure::StepFailed(error) => {
+            (StepRejected, "the step cannot be applied", one(&error.message))
+        }
+        RunFailure::StepTimedOut => (StepRejected, "applying the step never ends", Vec::new()),
+        RunFailure::InvariantViolated { invariant } => {
+            (Invariant, "an invariant is violated", one(invariant))
+        }
+        RunFailure::InvariantUnusable { invariant, why } => {
+            (Invariant, "an invariant cannot be evaluated", vec![invariant.clone(), why.clone()])
+        }
+    };
+    // The last writes of a loop depend on where it was stopped.
+    let subjects = details.iter().take(usize::from(kind == Invariant)).cloned().collect();
+    Symptom { kind, subjects, summary: summary.to_owned(), details }
+}
+
+fn describe_differences(mut differences: Vec<Difference>) -> Option<Symptom> {
+    differences.retain(|it| it.minor.is_none());
+    let check = differences.iter().map(|it| it.check).min()?;
+    let mut objects: Vec<String> =
+        differences.iter().filter(|it| it.check == check).map(|it| it.object.clone()).collect();
+    objects.dedup();
+    let objects = name_some(&objects)?;
+    let (kind, summary) = match check {
+        Check::State => (FindingKind::State, format!("the settled state differs in {objects}")),
+        Check::Churn => (
+            FindingKind::Recreation,
+            format!("the fault leads to the deletion and recreation of {objects}"),
+        ),
+        Check::Commands => (FindingKind::Exec, format!("the commands differ: {objects}")),
+    };
+    // The objects of one kind go through the same code.
+    let subject = |it: &Difference| {
+        let kind = it.object.split(' ').next().unwrap_or_default();
+        let section: Vec<&str> = it.field.iter().flat_map(|it| it.split('/')).take(3).collect();
+        match it.check {
+            Check::State if it.field.is_none() => {
+                format!("{kind} {}", if it.actual.is_some() { "extra" } else { "missing" })
+            }
+            Check::State => format!("{kind} {}", section.join("/")),
+            Check::Churn => kind.to_owned(),
+            Check::Commands => it.object.split_once(": ").map_or("", |it| it.1).to_owned(),
+        }
+    };
+    let mut details = format_differences(differences.iter().take(MAX_DIFFERENCES_SHOWN));
+    if let Some(more @ 1..) = differences.len().checked_sub(MAX_DIFFERENCES_SHOWN) {
+        details.push(format!("  and {more} more"));
+    }
+    Some(Symptom { kind, subjects: differences.iter().map(subject).collect(), summary, details })
+}
+
+fn name_some(names: &[String]) -> Option<String> {
+    Some(match names {
+        [] => return None,
+        [only] => only.clone(),
+        [first, second] => format!("{first} and {second}"),
+        [first, rest @ ..] => format!("{first} and {} more", rest.len()),
+    })
+}

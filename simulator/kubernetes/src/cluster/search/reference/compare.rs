@@ -1,0 +1,256 @@
+//! Compares one step with the reference: the settled state, the creations and deletions, and the commands.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::{
+    Reference,
+    variation::{ObjectsByKey, are_untouched},
+};
+use crate::{
+    api::CreateDeleteCounts,
+    cluster::search::{
+        difference::{Check, Difference, MinorDifference},
+        fault::PlannedFault,
+        normalize::Fields,
+        record::StepRecord,
+        snapshot::{CREATION_FIELD, CapturedObject},
+    },
+};
+
+/// The kinds in which controllers keep earlier versions of a spec.
+const HISTORY_KINDS: [&str; 2] = ["ControllerRevision ", "ReplicaSet "];
+
+pub(super) struct StepComparison<'a> {
+    pub(super) reference: &'a Reference,
+    pub(super) samples: &'a [Arc<StepRecord>],
+    pub(super) step: usize,
+    pub(super) actual: &'a StepRecord,
+    pub(super) fault: Option<&'a PlannedFault>,
+}
+
+fn objects_at<'a>(groups: &'a ObjectsByKey, key: &str) -> &'a [&'a CapturedObject] {
+    groups.get(key).map_or(&[], Vec::as_slice)
+}
+
+fn difference(check: Check, object: &str, field: Option<&str>) -> Difference {
+    let (object, field) = (object.to_owned(), field.map(str::to_owned));
+    Difference { check, object, field, expected: None, actual: None, minor: None }
+}
+
+impl StepComparison<'_> {
+    pub(super) fn differences(&self) -> Vec<Difference> {
+        let variation = &self.reference.variation;
+        let actual = variation.group(&self.actual.state);
+        let samples: Vec<_> = self.samples.iter().map(|it| variation.group(&it.state)).collect();
+        let keys: BTreeSet<&str> = actual.keys().chain(samples[0].keys()).copied().collect();
+        let mut differences = Vec::new();
+        for key in keys {
+            let expected: Vec<_> = samples.iter().map(|it| objects_at(it, key)).collect();
+            differences.extend(self.compare_objects(key, &expected, objects_at(&actual, key)));
+        }
+        if !self.has_missed_step() {
+            let churn = self.compare_churn(&actual, &differences);
+            differences.extend(churn);
+            differences.extend(self.compare_commands());
+        }
+        differences
+    }
+
+    fn has_missed_step(&self) -> bool {
+        matches!(self.fault, Some(PlannedFault::MissedStep { .. }))
+    }
+
+    fn has_other_history(&self) -> bool {
+        self.fault.is_some_and(PlannedFault::changes_history)
+    }
+
+    /// Compares the objects that share `key` with those of each sample.
+    fn compare_objects(
+        &self,
+        key: &str,
+        samples: &[&[&CapturedObject]],
+        actual: &[&CapturedObject],
+    ) -> Vec<Difference> {
+        let Some(expected) = samples.iter().find(|it| it.len() == actual.len()) else {
+            return vec![self.describe_count(key, samples[0], actual)];
+        };
+        if are_untouched(expected, actual) {
+            return Vec::new();
+        }
+        let is_derived = expected.iter().chain(actual).all(|it| it.is_derived());
+        let [expected_step, actual_step] =
+            [expected, actual].map(|it| it.iter().map(|it| it.creation_step).max());
+        let [expected, masked] =
+            [expected, actual].map(|it| self.reference.variation.masked_fields(key, it));
+        let mut differences = Vec::new();
+        for (expected, actual) in expected.iter().zip(&masked).filter(|(a, b)| a != b) {
+            let paths: BTreeSet<&String> = expected.keys().chain(actual.keys()).collect();
+            let paths =
+                paths.into_iter().filter(|it| *it != CREATION_FIELD || !self.has_missed_step());
+            for path in paths.filter(|path| expected.get(*path) != actual.get(*path)) {
+                let is_recreated = path == CREATION_FIELD && actual_step > expected_step;
+                differences.push(Difference {
+                    expected: expected.get(path).cloned(),
+                    actual: actual.get(path).cloned(),
+                    minor: self.excuse_field(key, path, [expected, actual], is_derived),
+                    ..difference(
+                        if is_recreated { Check::Churn } else { Check::State },
+                        key,
+                        Some(path),
+                    )
+                });
+            }
+        }
+        if !is_derived && !self.has_other_history() {
+            differences.extend(self.find_replaced_random_values(key));
+        }
+        differences
+    }
+
+    fn describe_count(
+        &self,
+        key: &str,
+        expected: &[&CapturedObject],
+        actual: &[&CapturedObject],
+    ) -> Difference {
+        let is_derived = expected.iter().chain(actual).all(|it| it.is_derived())
+            && !self.has_controller_deleted(key);
+        let is_history =
+            self.has_other_history() && HISTORY_KINDS.iter().any(|it| key.starts_with(it));
+        let minor = if is_history {
+            Some(MinorDifference::History)
+        } else {
+            is_derived.then_some(MinorDifference::DerivedObject)
+        };
+        let is_counted = expected.len() + actual.len() > 1;
+        let show = |count: usize| (is_counted || count > 0).then(|| count.to_string());
+        Difference {
+            expected: show(expected.len()),
+            actual: show(actual.len()),
+            minor,
+            ..difference(Check::State, key, is_counted.then_some("count"))
+        }
+    }
+
+    /// A deletion leaves no field manager behind.
+    fn has_controller_deleted(&self, key: &str) -> bool {
+        let mut deleted = self.samples[0].log.deleted.iter().chain(&self.actual.log.deleted);
+        deleted.any(|it| self.reference.variation.mask_key(it) == key)
+    }
+
+    fn excuse_field(
+        &self,
+        key: &str,
+        path: &str,
+        sides: [&Fields; 2],
+        is_derived: bool,
+    ) -> Option<MinorDifference> {
+        let counts_versions = || {
+            let name = path.rsplit('/').next().unwrap_or_default().to_lowercase();
+            (name.ends_with("revision") || name.contains("revision-history"))
+                || (name.contains("generation") && name != "observedgeneration")
+                || HISTORY_KINDS.iter().any(|it| key.starts_with(it)) && !path.starts_with("/spec")
+        };
+        if path == CREATION_FIELD {
+            // Pods that only one run has restarted may have another configuration.
+            (is_derived && self.has_other_history()).then_some(MinorDifference::History)
+        } else if is_derived {
+            Some(MinorDifference::DerivedObject)
+        } else if self.has_other_history() && counts_versions() {
+            Some(MinorDifference::History)
+        } else {
+            is_in_absent_false_condition(path, sides).then_some(MinorDifference::AbsentCondition)
+        }
+    }
+
+    /// Finds a random value, such as a password, that the trial has replaced in a step in which no sample has.
+    fn find_replaced_random_values(&self, key: &str) -> impl Iterator<Item = Difference> {
+        let variation = &self.reference.variation;
+        let value = move |record: &StepRecord, path: &str| {
+            let mut objects = record.state.objects.iter().filter(|it| it.key == key);
+            objects.next().filter(|_| objects.next().is_none())?.fields().get(path).cloned()
+        };
+        let is_replaced = move |record: &StepRecord, path: &str| {
+            Some(value(record.previous.as_deref()?, path)? != value(record, path)?)
+        };
+        let replaced = variation.random_values(key).filter(move |path| {
+            !path.starts_with("/status/")
+                && *path != CREATION_FIELD
+                && is_replaced(self.actual, path) == Some(true)
+                && self.samples.iter().all(|it| is_replaced(it, path) == Some(false))
+        });
+        replaced.map(move |path| Difference {
+            expected: Some("<the random value from the step before>".to_owned()),
+            actual: Some("<a new random value>".to_owned()),
+            ..difference(Check::State, key, Some(path))
+        })
+    }
+
+    fn masked_churn<'a>(&'a self, record: &'a StepRecord) -> BTreeMap<&'a str, CreateDeleteCounts> {
+        let mut churn = BTreeMap::<_, CreateDeleteCounts>::new();
+        for (key, counts) in &record.churn {
+            let sum = churn.entry(self.reference.variation.mask_key(key)).or_default();
+            (sum.created, sum.deleted) =
+                (sum.created + counts.created, sum.deleted + counts.deleted);
+        }
+        churn
+    }
+
+    /// Finds the objects that the trial has deleted and created again more often than any sample.
+    fn compare_churn(&self, objects: &ObjectsByKey, known: &[Difference]) -> Vec<Difference> {
+        let samples: Vec<_> = self.samples.iter().map(|it| self.masked_churn(it)).collect();
+        let compare = |(key, actual): (&str, CreateDeleteCounts)| {
+            let expected = samples.iter().map(|it| it.get(key).copied().unwrap_or_default());
+            let expected = expected.max_by_key(|it| it.deleted)?;
+            let is_reported = known.iter().any(|it| it.object == key && it.minor.is_none());
+            if actual.deleted <= expected.deleted
+                || actual.created <= expected.created
+                || is_reported
+            {
+                return None;
+            }
+            let minor = match objects_at(objects, key) {
+                [] => Some(MinorDifference::TemporaryObject),
+                _ if key.starts_with("PersistentVolumeClaim ") => None,
+                it => it.iter().all(|it| it.is_derived()).then_some(MinorDifference::DerivedObject),
+            };
+            let show = |it: CreateDeleteCounts| Some(format!("{} and {}", it.created, it.deleted));
+            Some(Difference {
+                expected: show(expected),
+                actual: show(actual),
+                minor,
+                ..difference(Check::Churn, key, Some("creations and deletions"))
+            })
+        };
+        self.masked_churn(self.actual).into_iter().filter_map(compare).collect()
+    }
+
+    /// Finds the commands that every sample has run and the trial has not, and those that no sample knows.
+    fn compare_commands(&self) -> Vec<Difference> {
+        let (first, actual) = (&self.samples[0].log.commands, &self.actual.log.commands);
+        let all_have = |it: &&String| self.samples.iter().all(|run| run.log.commands.contains(*it));
+        let missing = first.difference(actual).filter(all_have).map(|it| (it, false));
+        // A random argument would make every command new.
+        let are_stable = self.samples.iter().all(|it| it.log.commands == *first);
+        let earlier = self.reference.samples.range(..=self.step).flat_map(|(_, samples)| samples);
+        let known: BTreeSet<&String> = earlier.flat_map(|it| &it.log.commands).collect();
+        let new = actual.iter().filter(|it| are_stable && !known.contains(it)).map(|it| (it, true));
+        let describe = |(command, is_new): (&String, bool)| Difference {
+            expected: (!is_new).then(|| "run".to_owned()),
+            actual: is_new.then(|| "run".to_owned()),
+            ..difference(Check::Commands, &format!("exec {command}"), None)
+        };
+        missing.chain(new).map(describe).collect()
+    }
+}
+
+/// Whether `path` is in a condition that is `False` on one side, and absent on the other.
+fn is_in_absent_false_condition(path: &str, sides: [&Fields; 2]) -> bool {
+    let Some((condition, _)) = path.rsplit_once('/') else { return false };
+    let mut states = sides.map(|it| it.get(&format!("{condition}/status")).map(String::as_str));
+    states.sort_unstable();
+    condition.starts_with("/status/conditions/") && states == [None, Some("\"False\"")]
+}

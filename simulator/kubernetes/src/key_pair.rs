@@ -1,0 +1,7 @@
+//! A certificate with its private key.
+
+#[derive(Clone)]
+pub struct PemKeyPair {
+    pub certificate: String,
+    pub key: String,
+}

@@ -1,0 +1,3 @@
+module example.com/websites
+
+go 1.27

@@ -1,0 +1,104 @@
+//! The verdicts other than a finding, the options, and the formats of the report.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{
+    Language::{Go, Python},
+    check, check_fault, run_simulator,
+};
+
+const ONE_FAULT: &str = "step 1: crash after create configmaps";
+
+#[test]
+fn a_controller_that_does_nothing_is_undecided() {
+    let Some(outcome) = check_fault(Python, "idle", "crash", &[]) else { return };
+    outcome.assert(5, &["UNDECIDED  the controller changed no object", "started in system"]);
+}
+
+#[test]
+fn a_denied_request_is_named_and_is_no_pass() {
+    let Some(outcome) = check_fault(Python, "reads-nodes", "crash", &[]) else { return };
+    outcome.assert(
+        5,
+        &[
+            "UNDECIDED  RBAC denied",
+            "\"system:serviceaccount:system:websites\" cannot list resource \"nodes\"",
+        ],
+    );
+}
+
+#[test]
+fn a_program_that_exits_at_once_is_undecided() {
+    let arguments = [
+        "check",
+        "--install",
+        "install.yaml",
+        "--steps",
+        "steps",
+        "--",
+        "sh",
+        "-c",
+        "echo no; exit 3",
+    ];
+    let Some(outcome) = run_simulator(&arguments) else { return };
+    outcome.assert(5, &["does not start: it ended with exit status: 3", "  no\n"]);
+}
+
+#[test]
+fn each_failed_connection_is_named() {
+    let Some(outcome) = check_fault(Python, "dials", ONE_FAULT, &["--json"]) else { return };
+    let expected = json!(["10.244.9.9:6379", "127.0.0.1:9000", "database.test"]);
+    assert_eq!(outcome.json()["failed_connections"], expected);
+}
+
+#[test]
+fn a_filter_that_matches_no_fault_is_no_pass() {
+    let Some(outcome) = check_fault(Go, "", "flood", &[]) else { return };
+    outcome.assert(5, &["no fault matches --fault"]);
+}
+
+#[test]
+fn an_invariant_is_checked_while_a_watch_is_held() {
+    let fault = "step 1: expired watch of pods";
+    let options = [
+        "--ignore",
+        "Pod",
+        "--invariant",
+        "pods.filter(p, p.metadata.namespace == 'default').size() <= 2",
+    ];
+    let Some(ignored) = check_fault(Go, "counts-cached-pods", fault, &options[..2]) else { return };
+    ignored.assert(0, &[]);
+    let Some(outcome) = check_fault(Go, "counts-cached-pods", fault, &options) else { return };
+    outcome.assert(1, &["an invariant is violated", fault]);
+}
+
+#[test]
+fn all_reports_show_the_finding_and_its_command_repeats_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let [junit, html] =
+        ["r.xml", "new/r.html"].map(|it| folder.path().join(it).display().to_string());
+    let options = ["--json", "--junit", &junit, "--html", &html, "--jobs", "2"];
+    let Some(outcome) = check_fault(Go, "no-retry", "step 2: 500", &options) else { return };
+    outcome.assert(1, &[]);
+    let finding = &outcome.json()["findings"][0];
+    assert!(finding["log"].to_string().contains("Internal Server Error"), "{finding}");
+    assert!(finding["requests"].to_string().contains("--- step 2: 500 for"), "{finding}");
+    let summary = finding["summary"].as_str().unwrap();
+    for (path, mark) in [(junit, "<failure message=\""), (html, "<h2>Finding 1: ")] {
+        assert!(fs::read_to_string(path).unwrap().contains(&format!("{mark}{summary}")));
+    }
+    let command = shlex::split(finding["reproduce"].as_str().unwrap()).unwrap();
+    let arguments: Vec<&str> = command[1..].iter().map(String::as_str).collect();
+    run_simulator(&arguments).unwrap().assert(1, &[summary, "FAIL  1 finding"]);
+}
+
+#[test]
+fn real_time_finds_the_same_bug_and_says_so() {
+    let options =
+        ["--real-time", "--quiet-period", "1s", "--fault", "step 3: crash after patch websites"];
+    let Some(outcome) = check(Go, "finalizer-first", &options) else { return };
+    outcome
+        .assert(1, &["clock: real time, because --real-time is set", "+ ConfigMap default/blog"]);
+}
