@@ -22,7 +22,6 @@ use self::{error::CheckError, trial::TrialRunner};
 pub use self::{error::EXIT_BAD_INPUT, options::CheckOptions};
 
 /// Runs the command. Call this before the process starts a thread, because it enters new Linux namespaces.
-#[must_use]
 pub fn run(options: &CheckOptions) -> ExitCode {
     let outcome = enter_sandbox().map_err(CheckError::from).and_then(|role| match role {
         SandboxRole::Inside => check(options),

@@ -253,7 +253,8 @@ async fn follow_orders(mut orders: watch::Receiver<TimerOrder>, start: Instant) 
     }
 }
 
-#[cfg(all(test, target_arch = "x86_64"))]
+#[cfg(test)]
+#[cfg(target_arch = "x86_64")]
 mod tests {
     use std::io::Read;
 

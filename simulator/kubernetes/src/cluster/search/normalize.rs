@@ -200,7 +200,8 @@ impl Normalizer<'_> {
     }
 
     fn normalize_field(&self, key: &str, value: Value, sorts_lists: bool) -> Value {
-        let is_current = || value == self.generation || value == self.generation.to_string();
+        let is_current =
+            || value.as_i64().or_else(|| value.as_str()?.parse().ok()) == Some(self.generation);
         match key {
             "observedGeneration" if is_current() => "<current>".into(),
             "observedGeneration" => "<outdated>".into(),
