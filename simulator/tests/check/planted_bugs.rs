@@ -146,3 +146,9 @@ fn the_next_step_shows_a_controller_that_an_error_has_stopped() {
     let fault = "step 1: lost reply to patch websites/status default/blog #3";
     assert_found(Python, "stops-after-error", fault, ("state", "/data/title"));
 }
+
+#[test]
+fn a_stale_cache_shows_a_controller_that_returns_to_the_previous_spec() {
+    let fault = "step 2: restart onto a stale cache of websites, from before the edit";
+    assert_found(Go, "trusts-cache", fault, ("recreation", "Pod default/blog-*****"));
+}

@@ -38,6 +38,14 @@ pub enum WriteFault {
     LaggingWatch,
 }
 
+/// A moment in a step.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StepMoment {
+    Edit,
+    FirstWrite,
+    Write(WriteId),
+}
+
 /// One fault. It displays as a sentence that identifies it in a plan.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PlannedFault {
@@ -64,12 +72,11 @@ pub enum PlannedFault {
     MissedStep {
         step: usize,
     },
-    /// After `step`, the controller restarts, and first sees the cluster as it was just before a write.
+    /// After `step`, the controller restarts, and first sees the cluster as it was at an earlier moment.
     StaleRestart {
         step: usize,
         cached_step: usize,
-        /// `None` for the first write of that step, whichever it is.
-        cached_before: Option<WriteId>,
+        cached_before: StepMoment,
         /// The only resource whose watch cache lags, or `None` if the whole API server does.
         resource: Option<String>,
     },
@@ -103,7 +110,13 @@ impl PlannedFault {
     /// Returns the step whose decision a stale cache makes the controller repeat.
     #[must_use]
     pub fn cached_step(&self) -> Option<usize> {
-        matches!(self, Self::StaleRestart { .. }).then(|| self.first_step())
+        match self {
+            Self::StaleRestart { cached_step, cached_before: StepMoment::Edit, .. } => {
+                Some(cached_step - 1)
+            }
+            Self::StaleRestart { cached_step, .. } => Some(*cached_step),
+            _ => None,
+        }
     }
 
     /// Whether even a correct controller takes another path to the same goal than in the reference.
@@ -153,12 +166,14 @@ impl fmt::Display for PlannedFault {
             Self::MissedStep { step } => write!(f, "the controller never sees step {step}"),
             Self::StaleRestart { cached_step, cached_before, resource, .. } => {
                 let of = resource.as_ref().map(|it| format!(" of {it}")).unwrap_or_default();
-                let write = cached_before
-                    .as_ref()
-                    .map_or("the first write".to_owned(), ToString::to_string);
+                let moment = match cached_before {
+                    StepMoment::Edit => "the edit".to_owned(),
+                    StepMoment::FirstWrite => "the first write".to_owned(),
+                    StepMoment::Write(write) => write.to_string(),
+                };
                 write!(
                     f,
-                    "restart onto a stale cache{of}, from before {write} in step {cached_step}"
+                    "restart onto a stale cache{of}, from before {moment} in step {cached_step}"
                 )
             }
         }

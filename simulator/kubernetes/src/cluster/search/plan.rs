@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    fault::{PlannedFault, WriteFault, WriteId},
+    fault::{PlannedFault, StepMoment, WriteFault, WriteId},
     record::{RunRecord, StepRecord},
 };
 use crate::cluster::{ApiRequest, Verb};
@@ -108,7 +108,7 @@ impl StepPlanner<'_> {
 
     /// A stale cache does harm if the controller repeats a decision. So the cache is from just before its first
     /// reaction to the step, or its first deletion of each resource. If only the step's own objects are stale, it
-    /// repeats that reaction on objects that are current.
+    /// repeats that reaction on objects that are current, or takes the previous spec for a new edit.
     fn stale_restarts(&self) -> Vec<PlannedFault> {
         if !self.record.log.accepts_stale_lists || self.writes.is_empty() {
             return Vec::new();
@@ -118,9 +118,8 @@ impl StepPlanner<'_> {
             matches!(write.request.verb, Verb::Delete | Verb::DeleteCollection)
                 && deleted.insert(&write.request.resource)
         });
-        let restart = |later: usize, cached_before: Option<&WriteId>, resource: Option<&String>| {
-            let (step, cached_before, resource) =
-                (cached_step + later, cached_before.cloned(), resource.cloned());
+        let restart = |later: usize, cached_before: StepMoment, resource: Option<&String>| {
+            let (step, resource) = (cached_step + later, resource.cloned());
             (step < self.step_count).then_some(PlannedFault::StaleRestart {
                 step,
                 cached_step,
@@ -128,10 +127,15 @@ impl StepPlanner<'_> {
                 resource,
             })
         };
-        let decisions = std::iter::once(None).chain(deletions.map(Some));
-        let of_all = decisions.flat_map(|write| [0, 1].map(|later| restart(later, write, None)));
+        let decisions = deletions.cloned().map(StepMoment::Write);
+        let decisions = std::iter::once(StepMoment::FirstWrite).chain(decisions);
+        let of_all =
+            decisions.flat_map(|moment| [0, 1].map(|later| restart(later, moment.clone(), None)));
         let edited = self.record.log.watched.intersection(&self.record.edited_resources);
-        of_all.chain(edited.map(|it| restart(1, None, Some(it)))).flatten().collect()
+        let of_one = edited.flat_map(|it| {
+            [restart(0, StepMoment::Edit, Some(it)), restart(1, StepMoment::FirstWrite, Some(it))]
+        });
+        of_all.chain(of_one).flatten().collect()
     }
 }
 

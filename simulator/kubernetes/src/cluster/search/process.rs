@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{
-    fault::{PlannedFault, WriteFault, WriteId},
+    fault::{PlannedFault, StepMoment, WriteFault, WriteId},
     journal::{Journal, SWITCHING_PROTOCOLS, accepts_stale_list},
 };
 use crate::{
@@ -54,7 +54,7 @@ pub(super) struct FaultProgress {
     pub(super) stall: Option<Fault>,
     pub(super) write: Option<(usize, ApiRequest)>,
     /// The cluster as a lagging API server has it.
-    stale_server: Option<ApiServer>,
+    pub(super) stale_server: Option<ApiServer>,
     /// The resource whose lists that server answers now.
     pub(super) stale_resource: Option<String>,
 }
@@ -104,8 +104,10 @@ impl Interceptor {
         let is_due = match fault {
             _ if journal.step != fault.first_step() => false,
             PlannedFault::AtWrite(write, _)
-            | PlannedFault::StaleRestart { cached_before: Some(write), .. } => is_next(write),
-            PlannedFault::StaleRestart { .. } => {
+            | PlannedFault::StaleRestart { cached_before: StepMoment::Write(write), .. } => {
+                is_next(write)
+            }
+            PlannedFault::StaleRestart { cached_before: StepMoment::FirstWrite, .. } => {
                 call.verb.is_write() && journal.log.writes.is_empty()
             }
             _ => false,

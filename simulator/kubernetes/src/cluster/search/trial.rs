@@ -12,7 +12,7 @@ use futures::future::{LocalBoxFuture, join};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{
-    fault::PlannedFault,
+    fault::{PlannedFault, StepMoment},
     invariant::Invariant,
     observer::Observer,
     process::Interceptor,
@@ -279,7 +279,11 @@ impl RunningTrial<'_> {
                 };
                 join(apply, outage).await.0
             }
-            PlannedFault::StaleRestart { resource, .. } => {
+            PlannedFault::StaleRestart { cached_before, resource, .. } => {
+                if *cached_before == StepMoment::Edit {
+                    let copy = self.cluster.server.api.lock().snapshot();
+                    interceptor.progress.lock().stale_server = Some(copy);
+                }
                 apply.await?;
                 self.settle(step, MINIMAL_QUIET_PERIOD).await?;
                 self.restart_onto_stale_cache(resource.as_deref().unwrap_or(ALL_RESOURCES)).await;
