@@ -81,7 +81,7 @@ struct Survey {
     next_timeout: Option<Duration>,
 }
 
-/// What the runtime's timer task has to do next.
+/// The next action of the runtime's timer task.
 #[derive(Clone, Copy, Debug)]
 enum TimerOrder {
     /// Keep the clock from jumping past this time, which is counted from the start.
@@ -256,7 +256,13 @@ async fn follow_orders(mut orders: watch::Receiver<TimerOrder>, start: Instant) 
 #[cfg(test)]
 #[cfg(target_arch = "x86_64")]
 mod tests {
-    use std::io::Read;
+    use std::{io::Read, os::fd::OwnedFd};
+
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::UnixStream,
+        time::timeout,
+    };
 
     use super::*;
 
@@ -288,12 +294,29 @@ mod tests {
     }
 
     #[test]
+    fn the_clock_stands_still_while_a_woken_program_waits_for_a_cpu() {
+        let run = async |clock: SteppedClock| {
+            let (mut own, other) = UnixStream::pair().unwrap();
+            let other = other.into_std().unwrap();
+            other.set_nonblocking(false).unwrap();
+            let mut echo = gated_command(["sh", "-c", "exec cat <&1"]);
+            let _exit = clock.adopt(echo.stdout(OwnedFd::from(other)).spawn().unwrap()).unwrap();
+            for round in 0..2_000 {
+                own.write_u8(0).await.unwrap();
+                let reply = timeout(Duration::from_secs(1), own.read_u8()).await;
+                assert!(reply.is_ok(), "the clock has jumped in round {round}");
+            }
+        };
+        SteppedClock::block_on(&mut Builder::new_current_thread(), Duration::ZERO, run).unwrap();
+    }
+
+    #[test]
     fn a_program_that_outlasts_the_run_is_killed() {
         let run = async |clock: SteppedClock| {
             let child = gated_command(["sleep", "86400"]).spawn().unwrap();
             let pid = child.id();
             let exit = clock.adopt(child).unwrap();
-            assert!(tokio::time::timeout(Duration::from_hours(23), exit).await.is_err());
+            assert!(timeout(Duration::from_hours(23), exit).await.is_err());
             pid
         };
         let mut builder = Builder::new_current_thread();

@@ -49,6 +49,7 @@ struct Process {
 struct Thread {
     process: i32,
     syscall_file: File,
+    stat_file: File,
     status_file: File,
     /// Cheaper to read than the status, but not in every kernel.
     schedstat_file: Option<File>,
@@ -213,7 +214,8 @@ impl Tracer {
             return Ok(());
         }
         let open = |name| File::open(format!("/proc/{id}/task/{id}/{name}"));
-        let (syscall_file, status_file) = (open("syscall")?, open("status")?);
+        let (syscall_file, stat_file, status_file) =
+            (open("syscall")?, open("stat")?, open("status")?);
         let process = read_status(&status_file, "Tgid:").ok_or(io::ErrorKind::NotFound)?;
         if !self.processes.contains_key(&process) {
             let memory = ProcessMemory::take_over_clock(process, self.now())?;
@@ -225,6 +227,7 @@ impl Tracer {
         let thread = Thread {
             process,
             syscall_file,
+            stat_file,
             status_file,
             schedstat_file,
             wait,
@@ -264,6 +267,16 @@ impl Thread {
             .or_else(|| read_status(&self.status_file, "voluntary_ctxt_switches:"))
     }
 
+    /// `/proc/TID/syscall` cannot tell this. It shows a woken thread as waiting until an idle CPU has picked it up, which
+    /// in a virtual machine takes longer than several jumps of the clock.
+    fn is_asleep(&self) -> bool {
+        // This covers the thread's ID, its name in parentheses, and its state.
+        let mut line = [0; 32];
+        let length = self.stat_file.read_at(&mut line, 0).unwrap_or(0);
+        let name_end = line[..length].iter().rposition(|it| *it == b')');
+        matches!(name_end.and_then(|it| line.get(it + 2)), Some(b'S' | b'Z') | None)
+    }
+
     /// Whether the thread sleeps until a timeout, or until another thread or process acts. Records the timeout, unless no
     /// thread `has_run` since that was last done.
     fn is_waiting(
@@ -275,12 +288,12 @@ impl Thread {
         if self.state != ThreadState::Free {
             return self.state == ThreadState::Suspended;
         }
+        if !has_run {
+            return self.is_asleep();
+        }
         let mut line = [0; 256];
         // The thread has exited, and an event will say so.
         let Ok(length) = self.syscall_file.read_at(&mut line, 0) else { return true };
-        if !has_run {
-            return !line.starts_with(b"running");
-        }
         let call = str::from_utf8(&line[..length]).ok().and_then(SystemCall::parse);
         let Some(mut call) = call else { return false };
         let is_resumed = call.number == libc::SYS_restart_syscall;
@@ -290,9 +303,7 @@ impl Thread {
         let (earlier, mut context_switches) = (self.wait.take(), 0);
         let ends = match call.timeout(memory) {
             Timeout::Never => return true,
-            Timeout::NotAWait => {
-                return matches!(read_status(&self.status_file, "State:"), Some('S' | 'Z') | None);
-            }
+            Timeout::NotAWait => return self.is_asleep(),
             Timeout::AtMonotonic(time) => time.saturating_sub(origin.monotonic),
             Timeout::AtWallClock(time) => time.saturating_sub(origin.wall),
             // The clock moves only after a survey, so a new wait has begun at the current time.
