@@ -11,6 +11,12 @@ pub(crate) use crate::timestamp::format_time;
 /// The predecessor of `spec.storageClassName`.
 pub(crate) const STORAGE_CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
+/// Returns the StorageClass of a PVC or a volume. The annotation of old charts takes precedence.
+pub(crate) fn storage_class_of(object: &Value) -> &str {
+    let annotated = object.annotation(STORAGE_CLASS_ANNOTATION);
+    annotated.unwrap_or_else(|| object.text("/spec/storageClassName"))
+}
+
 /// The namespace and name that identify an object within its resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ObjectKey {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod, ResourceQuota};
 use kube::{Api, api::Patch};
 use serde_json::{Value, json};
 use simulator_kubernetes::Cluster;
@@ -86,6 +86,36 @@ async fn a_claim_for_a_file_system_does_not_bind_a_block_volume() {
     let claims = Api::default_namespaced(cluster.client());
     let bound = cluster.wait_for(&claims, "data", |it| volume(it).is_string()).await.unwrap();
     assert_eq!(volume(&bound), "files");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_annotated_class_of_a_pvc_counts_for_quotas_and_expansion() {
+    let cluster = Cluster::start();
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "old"},
+        "provisioner": "example.org/disk", "allowVolumeExpansion": true,
+    });
+    let quota = json!({
+        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "old"},
+        "spec": {"hard": {"old.storageclass.storage.k8s.io/requests.storage": "2Gi"}},
+    });
+    let claim = |size: &str| {
+        json!({
+            "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+            "metadata": {"name": "data", "annotations": {"volume.beta.kubernetes.io/storage-class": "old"}},
+            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}},
+        })
+    };
+    cluster.apply_object(&class).unwrap();
+    cluster.apply_object(&claim("1Gi")).unwrap();
+    cluster.apply_object(&quota).unwrap();
+    let is_bound = |claim: &PersistentVolumeClaim| json!(claim.status)["phase"] == "Bound";
+    cluster.wait_for(&Api::default_namespaced(cluster.client()), "data", is_bound).await.unwrap();
+    let has_status = |quota: &ResourceQuota| json!(quota.status)["used"].is_object();
+    cluster.wait_for(&Api::default_namespaced(cluster.client()), "old", has_status).await.unwrap();
+    cluster.apply_object(&claim("2Gi")).unwrap();
+    let error = cluster.apply_object(&claim("3Gi")).unwrap_err().to_string();
+    assert!(error.contains("exceeded quota: old"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

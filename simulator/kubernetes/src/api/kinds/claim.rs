@@ -16,7 +16,7 @@ use crate::{
         quantity::{self, ParsedQuantity},
         resource::STORAGE_CLASSES,
     },
-    object::{Meta, STORAGE_CLASS_ANNOTATION, add_finalizer},
+    object::{Meta, STORAGE_CLASS_ANNOTATION, add_finalizer, storage_class_of},
 };
 
 pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&KindDefinition {
@@ -162,7 +162,7 @@ fn admit_pvc_expansion(api: &ApiServer, claim: &Value, live: &Value) -> ApiResul
         let why = "Only bound persistent volume claims can be expanded";
         return Err(ApiError::forbidden(&PERSISTENT_VOLUME_CLAIMS, name, why));
     }
-    let class = api.store.get(&STORAGE_CLASSES.id, "", live.text("/spec/storageClassName"));
+    let class = api.store.get(&STORAGE_CLASSES.id, "", storage_class_of(live));
     if class.is_some_and(|class| class["allowVolumeExpansion"] == true) {
         return Ok(());
     }
@@ -179,7 +179,7 @@ fn quota_usage(claim: &Value) -> ResourceAmounts {
         ("persistentvolumeclaims".to_owned(), one),
         ("requests.storage".to_owned(), size),
     ]);
-    if let Some(class) = spec["storageClassName"].as_str().filter(|it| !it.is_empty()) {
+    if let Some(class) = Some(storage_class_of(claim)).filter(|it| !it.is_empty()) {
         let of_class = |what: &str| format!("{class}.storageclass.storage.k8s.io/{what}");
         used.insert(of_class("persistentvolumeclaims"), one);
         used.insert(of_class("requests.storage"), size);
@@ -202,7 +202,7 @@ fn table_cells(now: Timestamp, claim: &Value) -> Vec<Value> {
         bound.into(),
         capacity.into(),
         access.into(),
-        non_empty_str_or(&spec["storageClassName"], "").into(),
+        storage_class_of(claim).into(),
         non_empty_str_or(&spec["volumeAttributesClassName"], "<unset>").into(),
         age::age_cell(now, claim),
         non_empty_str_or(&spec["volumeMode"], "<unset>").into(),

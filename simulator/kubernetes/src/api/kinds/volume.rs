@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     api::{AdmissionPlugin, Resource, StatusCause, jsonpath::json_to_plain_text},
-    object::{Meta, add_finalizer},
+    object::{Meta, add_finalizer, storage_class_of},
 };
 
 pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&KindDefinition {
@@ -92,7 +92,7 @@ fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
         non_empty_str_or(&spec["persistentVolumeReclaimPolicy"], "").into(),
         displayed_phase(volume).into(),
         claim.into(),
-        non_empty_str_or(&spec["storageClassName"], "").into(),
+        storage_class_of(volume).into(),
         non_empty_str_or(&spec["volumeAttributesClassName"], "<unset>").into(),
         non_empty_str_or(&volume["status"]["reason"], "").into(),
         age::age_cell(now, volume),

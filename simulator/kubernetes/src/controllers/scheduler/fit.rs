@@ -19,8 +19,9 @@ use crate::{
         client::ControllerClient,
         object::Meta,
         pods,
-        volumes::binding::{NO_PROVISIONER, matching_volumes, requested_storage, storage_class_of},
+        volumes::binding::{NO_PROVISIONER, matching_volumes, requested_storage},
     },
+    object::storage_class_of,
 };
 
 /// The reason a node cannot run a pod. Displays as the message of the Kubernetes 1.34 scheduler.

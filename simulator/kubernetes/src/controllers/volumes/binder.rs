@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::binding::{
     NO_PROVISIONER, bind_claim_to_volume, claim_ref, find_mismatch, is_reserved_for,
-    matching_volumes, storage_class_of,
+    matching_volumes,
 };
 use crate::{
     api::{
@@ -25,7 +25,7 @@ use crate::{
         scheduler::SELECTED_NODE_ANNOTATION,
         timings::{DelayRange, DelaySampler, Timings},
     },
-    object::STORAGE_CLASS_ANNOTATION,
+    object::{STORAGE_CLASS_ANNOTATION, storage_class_of},
 };
 
 /// The controller that provisions PersistentVolumes and binds them to PVCs.

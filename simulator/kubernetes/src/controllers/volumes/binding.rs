@@ -14,7 +14,7 @@ use crate::{
         object::{Meta, ObjectKey, ensure_object_at, timestamp_to_json},
         queue::Requeue,
     },
-    object::STORAGE_CLASS_ANNOTATION,
+    object::storage_class_of,
     selector::selects,
 };
 
@@ -144,12 +144,6 @@ fn bound_status(claim: &Value, volume: &Value, is_expandable: bool) -> Value {
     status["phase"] = "Bound".into();
     status["accessModes"] = volume["spec"]["accessModes"].clone();
     status
-}
-
-/// Returns the StorageClass of a PVC or a volume. The annotation of old charts takes precedence.
-pub(in crate::controllers) fn storage_class_of(object: &Value) -> &str {
-    let annotated = object.annotation(STORAGE_CLASS_ANNOTATION);
-    annotated.unwrap_or_else(|| object.text("/spec/storageClassName"))
 }
 
 pub(in crate::controllers) fn requested_storage(claim: &Value) -> i128 {
