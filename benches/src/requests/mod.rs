@@ -12,7 +12,6 @@ mod webhooks;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::runtime::Builder;
 
 pub use self::error::RequestBenchmarkError;
@@ -57,8 +56,7 @@ enum Workload {
 /// Fails if a server does not start, or rejects a request.
 pub fn report(options: &RequestBenchmarkOptions) -> Result<()> {
     // Each watcher has a connection.
-    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).map_err(std::io::Error::from)?;
-    setrlimit(Resource::RLIMIT_NOFILE, most, most).map_err(std::io::Error::from)?;
+    simulator_process::raise_open_file_limit()?;
     let mut workloads = Workload::value_variants().to_vec();
     workloads.retain(|it| options.only.is_empty() || options.only.contains(it));
     Builder::new_current_thread().enable_all().build()?.block_on(async {

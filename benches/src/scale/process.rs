@@ -10,10 +10,7 @@ use std::{
     time::Duration,
 };
 
-use nix::{
-    sched::{CloneFlags, unshare},
-    sys::resource::{Resource, getrlimit, setrlimit},
-};
+use nix::sched::{CloneFlags, unshare};
 use rtnetlink::LinkUnspec;
 use serde_json::json;
 use tempfile::TempDir;
@@ -33,8 +30,7 @@ const LOG_TAIL_LINES: usize = 30;
 /// without a conflict. Linux allows this only while the process has a single thread.
 pub(super) fn enter_network_namespace() -> io::Result<()> {
     // Each connection to a hanging member holds a file descriptor in both processes.
-    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
-    setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
+    simulator_process::raise_open_file_limit()?;
     unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNET)?;
     Builder::new_current_thread().enable_io().build()?.block_on(async {
         let (connection, netlink, _) = rtnetlink::new_connection()?;

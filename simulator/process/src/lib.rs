@@ -2,10 +2,12 @@
 //! they share with a tokio runtime ([`SteppedClock`]).
 
 mod clock;
+mod file_limit;
 mod route;
 mod sandbox;
 
 pub use clock::{ClockUnavailable, SteppedClock, gated_command};
+pub use file_limit::raise_open_file_limit;
 pub use route::{LOCAL_TABLE, LOOPBACK_INDEX, local_route};
 pub use sandbox::{
     EXIT_WITH_PARENT_ENV, SandboxError, SandboxRole, TMPFS_MOUNT_POINT, enter_sandbox,

@@ -8,7 +8,6 @@ use nix::{
     sched::{CloneFlags, unshare},
     sys::{
         prctl,
-        resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit},
         signal::{SigSet, Signal},
     },
 };
@@ -29,7 +28,7 @@ pub(super) fn set_up_first_process(supervisor: u32) -> Result<(), SandboxError> 
     SigSet::all().thread_unblock().map_err(failed_to("unblock signals"))?;
     exit_when_supervisor_dies(supervisor)?;
     // The virtual clock keeps files open for each thread. With the usual 1,024, small programs still work.
-    let _ = getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most));
+    let _ = crate::raise_open_file_limit();
     let (none, private) = (None::<&str>, MsFlags::MS_PRIVATE | MsFlags::MS_REC);
     mount(none, "/", none, private, none).map_err(failed_to("make mounts private"))?;
     // Only the virtual clock needs the sandbox's own process IDs, and it checks for them. A container may forbid this.

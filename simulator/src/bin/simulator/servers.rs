@@ -3,7 +3,6 @@
 use std::{fmt::Display, io, net::SocketAddr, path::PathBuf, process::ExitCode};
 
 use clap::{Args, Subcommand};
-use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
 use simulator::{
     etcd::Version,
     runtime::StubExit,
@@ -105,7 +104,7 @@ pub(crate) fn run(command: ServerCommand) -> ExitCode {
 fn with_runtime(run: impl FnOnce(&Runtime) -> ExitCode) -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
     // A simulated member has seven real sockets, and the usual soft limit is 1,024 files. Without the rise, small clusters still work.
-    let _ = getrlimit(RLIMIT_NOFILE).and_then(|(_, most)| setrlimit(RLIMIT_NOFILE, most, most));
+    let _ = simulator_process::raise_open_file_limit();
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
