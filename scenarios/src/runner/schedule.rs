@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault},
-    targeting::{AwaitedClusterState, FaultTarget, FaultTrigger, FaultVictim},
+    targeting::{AwaitedClusterState, FaultDamageKind, FaultTarget, FaultTrigger, FaultVictim},
 };
 
 use self::FaultStartCondition::{Again, At, Postponed};
@@ -208,6 +208,11 @@ impl FaultSchedule {
             it.fault.target() == Some(FaultTarget::Expendable) && now >= it.began + SETTLING_TIME
         };
         !self.lasting.iter().all(has_settled)
+    }
+
+    /// Whether an older CRD is installed, so that the API server prunes newer fields from every reply.
+    pub(crate) fn is_spec_pruned(&self) -> bool {
+        self.lasting.iter().any(|it| it.fault.definition().damage == Some(FaultDamageKind::Schema))
     }
 
     #[must_use]

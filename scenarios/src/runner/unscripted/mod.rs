@@ -177,7 +177,7 @@ impl ScenarioRun<'_> {
                 && self.oracles.object["metadata"]["generation"] == it.generation
                 && it.wanted > 0
         });
-        if is_ready {
+        if is_ready && !self.faults.is_spec_pruned() {
             *self.user.last_ready_cluster.lock() = Some(Arc::clone(&self.oracles.object));
         }
     }
