@@ -53,6 +53,9 @@ pub(crate) enum CheckError {
     UnknownIgnoredKind(String),
     #[error("failed to write {}: {source}", .path.display())]
     Unwritable { path: PathBuf, source: io::Error },
+    /// The command does not end with this, but starts again in real time.
+    #[error("the controller uses timerfd, which does not follow the virtual clock")]
+    NeedsRealTime,
     #[error(transparent)]
     Sandbox(#[from] SandboxError),
     #[error("failed to {step}: {source}")]

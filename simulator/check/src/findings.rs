@@ -75,9 +75,12 @@ pub(crate) fn find_alarm(
     let step = record.failure.as_ref().map_or(last_settled, |(step, _)| *step);
     let leftovers =
         || describe_leftovers(&record.steps.get(&steps.deletion_step())?.remaining_objects);
+    let is_deletion_plain = fault.is_none_or(|it| it.last_step() > steps.deletion_step());
     let (step, symptom) = match (&result.log.panic, &record.failure, fault) {
         (Some(panic), ..) => (step, describe_panic(panic)),
-        (None, _, None) if let Some(symptom) = leftovers() => (steps.deletion_step(), symptom),
+        (None, ..) if is_deletion_plain && let Some(symptom) = leftovers() => {
+            (steps.deletion_step(), symptom)
+        }
         (None, Some((_, failure)), _) => (step, describe_failure(failure)),
         (None, None, Some(planned)) if step >= planned.last_step() => {
             (step, describe_differences(reference.compare(step, record.steps.get(&step)?, fault))?)
@@ -85,6 +88,7 @@ pub(crate) fn find_alarm(
         (None, None, _) => return None,
     };
     let Symptom { kind, subjects, summary, details } = symptom;
+    let fault = fault.filter(|_| kind != FindingKind::LeftBehind);
     let cached_step =
         fault.and_then(PlannedFault::cached_step).filter(|_| kind == FindingKind::Recreation);
     let (cause, fault) =

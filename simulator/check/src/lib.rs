@@ -35,8 +35,12 @@ pub fn run(options: &CheckOptions) -> ExitCode {
 
 fn check(options: &CheckOptions) -> Result<ExitCode, CheckError> {
     report::create_files(options)?;
-    let runner = TrialRunner::new(options)?;
-    let report = search::search(options, &runner)?;
+    let search =
+        |real_time_reason| search::search(options, &TrialRunner::new(options, real_time_reason)?);
+    let report = match search(options.real_time.then(|| "--real-time is set".to_owned())) {
+        Err(reason @ CheckError::NeedsRealTime) => search(Some(reason.to_string()))?,
+        report => report?,
+    };
     report.write(options)?;
     Ok(report.verdict.exit_code().into())
 }

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::Args;
+use clap::{Args, builder::NonEmptyStringValueParser};
 use simulator_net::go_duration::parse_go_duration_seconds;
 
 #[derive(Args, Debug)]
@@ -20,12 +20,15 @@ pub struct CheckOptions {
     /// The container that COMMAND stands for, if the manifests have several.
     #[arg(long, value_name = "DEPLOYMENT[/CONTAINER]")]
     pub(crate) container: Option<String>,
-    /// Try only the faults whose description contains this text, such as "step 2: crash". "none" tries no fault.
+    /// Try only the faults whose description contains this text, such as "step 2: crash". With "none", only the reference runs.
     #[arg(long, value_name = "TEXT")]
     pub(crate) fault: Option<String>,
     /// Do not compare this kind, or this field of it. Example: Secret:/data/password. Can be repeated.
     #[arg(long, value_name = "KIND[:PATH]", value_parser = parse_ignored_field)]
     pub(crate) ignore: Vec<(String, String)>,
+    /// Allow a pass although connections to an address with this text fail. Example: telemetry.example.com. Can be repeated.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) ignore_connection: Vec<String>,
     /// A CEL expression that must hold after every change. Example: "pods.size() <= 4". Can be repeated.
     #[arg(long, value_name = "EXPRESSION")]
     pub(crate) invariant: Vec<String>,
@@ -62,6 +65,7 @@ impl CheckOptions {
         for (kind, path) in &self.ignore {
             options.push(("--ignore", format!("{kind}:{path}").trim_end_matches(':').to_owned()));
         }
+        options.extend(self.ignore_connection.iter().map(|it| ("--ignore-connection", it.clone())));
         options.extend(self.invariant.iter().map(|it| ("--invariant", it.clone())));
         options.extend(
             self.quiet_period.map(|it| ("--quiet-period", format!("{}s", it.as_secs_f64()))),

@@ -1,6 +1,6 @@
 //! Runs one trial on a thread with namespaces of its own: a new cluster, the installation, and the program.
 
-use std::{cell::RefCell, collections::BTreeSet, io, panic::resume_unwind, thread, time::Duration};
+use std::{cell::RefCell, io, panic::resume_unwind, thread, time::Duration};
 
 use futures::{FutureExt, future::LocalBoxFuture};
 use jiff::Timestamp;
@@ -10,8 +10,7 @@ use simulator_kubernetes::{
     api::resource::PODS,
     object::Meta,
     search::{
-        ControllerExit, Invariant, PlannedFault, Reference, Rules, RunRecord, StepError, Subject,
-        Trial,
+        ControllerExit, Focus, Invariant, PlannedFault, Rules, RunRecord, StepError, Subject, Trial,
     },
     tls::CertificateAuthority,
 };
@@ -22,7 +21,10 @@ use crate::{
     error::CheckError,
     inputs::{Installation, Steps},
     options::CheckOptions,
-    pod::{self, ApiServerIdentity, ConnectionMonitor, ControllerLog, ControllerProgram},
+    pod::{
+        self, ApiServerIdentity, ConnectionMonitor, ControllerLog, ControllerProgram,
+        FailedConnections,
+    },
 };
 
 /// Longer than the common requeue interval of five minutes.
@@ -46,12 +48,16 @@ pub(crate) struct TrialRunner {
 pub(crate) struct TrialResult {
     pub(crate) record: RunRecord,
     pub(crate) log: ControllerLog,
-    pub(crate) failed_connections: BTreeSet<String>,
+    pub(crate) failed_connections: FailedConnections,
     pub(crate) command_line: Vec<String>,
 }
 
 impl TrialRunner {
-    pub(crate) fn new(options: &CheckOptions) -> Result<Self, CheckError> {
+    /// Without a `real_time_reason`, the trials get the virtual clock if this machine allows it.
+    pub(crate) fn new(
+        options: &CheckOptions,
+        real_time_reason: Option<String>,
+    ) -> Result<Self, CheckError> {
         let name = &options.command[0];
         if !pod::is_executable(name) {
             return Err(CheckError::NoProgram(name.clone()));
@@ -71,11 +77,8 @@ impl TrialRunner {
         let api_server = ApiServerIdentity::new(&authority).map_err(&certificates)?;
         let (steps, installation) =
             (Steps::read(&options.steps)?, Installation::read(options, &authority)?);
-        let real_time_reason = if options.real_time {
-            Some("--real-time is set".to_owned())
-        } else {
-            SteppedClock::check_availability().err().map(|why| why.to_string())
-        };
+        let real_time_reason = real_time_reason
+            .or_else(|| SteppedClock::check_availability().err().map(|why| why.to_string()));
         let default =
             if real_time_reason.is_some() { REAL_QUIET_PERIOD } else { VIRTUAL_QUIET_PERIOD };
         let (quiet_period, ignored) =
@@ -89,10 +92,9 @@ impl TrialRunner {
         &self,
         seed: u64,
         fault: Option<&PlannedFault>,
-        reference: Option<&Reference>,
-        settles_early: bool,
+        focus: Option<Focus>,
     ) -> Result<TrialResult, CheckError> {
-        let trial = Trial { rules: &self.rules, fault, reference, settles_early };
+        let trial = Trial { rules: &self.rules, fault, focus };
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("trial".into()).stack_size(TRIAL_STACK_BYTES);
             let thread = thread.spawn_scoped(scope, || self.run_on_this_thread(seed, trial));
@@ -153,10 +155,16 @@ impl TrialRunner {
         let program =
             ControllerProgram { installation, api_server, pod, log, command_line, written_files };
         program.write_identity(&cluster).map_err(CheckError::system("write the pod's files"))?;
-        let subject = ProgramUnderTest { runner: self, program, error: RefCell::default() };
+        let subject = ProgramUnderTest {
+            runner: self,
+            program,
+            monitor: &monitor,
+            error: RefCell::default(),
+        };
         let record = tokio::select! {
             biased;
             error = monitor.run() => return Err(network(error)),
+            () = pod::wait_for_timerfd(), if self.real_time_reason.is_none() => return Err(CheckError::NeedsRealTime),
             () = complete_jobs(&cluster) => unreachable!("it never ends"),
             record = trial.run(&cluster, &subject) => record,
         };
@@ -173,6 +181,7 @@ impl TrialRunner {
 struct ProgramUnderTest<'a> {
     runner: &'a TrialRunner,
     program: ControllerProgram<'a>,
+    monitor: &'a ConnectionMonitor,
     /// A failure of this machine, which must not count as one of the controller.
     error: RefCell<Option<io::Error>>,
 }
@@ -187,6 +196,7 @@ impl Subject for ProgramUnderTest<'_> {
         cluster: &'a Cluster,
         step: usize,
     ) -> LocalBoxFuture<'a, Result<(), StepError>> {
+        self.monitor.begin_steps();
         let patience = self.runner.rules.quiet_period.min(VIRTUAL_QUIET_PERIOD) + MIN_RETRY_PERIOD;
         self.runner.steps.apply(cluster, step, patience).boxed_local()
     }

@@ -1,6 +1,6 @@
 //! The route through which a program on the virtual clock reaches servers in the simulation.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use rtnetlink::{
     RouteMessageBuilder,
@@ -14,9 +14,9 @@ pub const LOCAL_TABLE: u32 = 255;
 /// Returns a route that makes a range of addresses local. It acknowledges packets at once, because a delayed ACK would
 /// hold back a client's next packet in real time, while virtual time runs on.
 #[must_use]
-pub fn local_route(first: Ipv4Addr, prefix_length: u8) -> RouteMessage {
+pub fn local_route(first: IpAddr, prefix_length: u8) -> RouteMessage {
     let route =
-        RouteMessageBuilder::<Ipv4Addr>::new_static().destination_prefix(first, prefix_length);
+        RouteMessageBuilder::<IpAddr>::new_static().destination_prefix(first, prefix_length);
     let route = route.table_id(LOCAL_TABLE).kind(RouteType::Local).scope(RouteScope::Host);
     let mut route = route.output_interface(LOOPBACK_INDEX).build();
     route.attributes.push(RouteAttribute::Metrics(vec![RouteMetric::QuickAck(1)]));

@@ -18,6 +18,9 @@ ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 WEBSITES = "/apis/example.com/v1/namespaces/default/websites"
 CORE = "/api/v1/namespaces/default"
 POLL_SECONDS = 3
+PASSWORD = secrets.token_hex()
+# The bugs that mark the ConfigMap as done before they write it.
+DONE_TOO_EARLY = ("done-too-early", "random-name", "random-at-first", "random-word")
 
 
 class ApiError(Exception):
@@ -28,6 +31,7 @@ class Api:
     def __init__(self) -> None:
         context = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
         self.connection = http.client.HTTPSConnection("kubernetes.default.svc", context=context)
+        self.errors: list[float] = []
         self.headers = {"Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}"}
 
     def call(self, method: str, path: str, body: Object | None = None) -> Object:
@@ -63,12 +67,17 @@ class Reconciler:
     def run(self) -> None:
         if self.bug == "random-name":
             self.keep_config_map_with_random_name()
-        if self.bug in ("done-too-early", "random-name"):
+        if self.bug in DONE_TOO_EARLY:
             if self.status.get("configured") != self.spec["title"]:
                 self.set_status(configured=self.spec["title"])
                 self.keep_config_map()
         else:
             self.keep_config_map()
+        if self.bug == "late-rollback" and self.api.errors and time.time() > self.api.errors[0] + 100:
+            self.api.errors.clear()
+            self.api.call("DELETE", f"{CORE}/secrets/{self.name}")
+        if self.bug == "needs-database":
+            dial(("database.test", 5432))
         self.keep_secret()
         self.reload(self.keep_pods())
         if self.bug == "never-settles":
@@ -85,6 +94,10 @@ class Reconciler:
 
     def keep_config_map(self) -> None:
         data = {"title": self.spec["title"]}
+        if self.bug == "random-word":
+            data["title"] += f" {PASSWORD}"
+        elif self.bug == "random-at-first" and self.site["metadata"]["generation"] == 1:
+            data["title"] = PASSWORD
         live = self.api.call("GET", f"{CORE}/configmaps/{self.name}")
         if not live:
             metadata = {"name": self.name} if self.bug == "no-owner" else self.metadata(name=self.name)
@@ -111,7 +124,10 @@ class Reconciler:
         count = self.status.get("pods", 0) if self.bug == "counts-in-status" else len(pods)
         if count < self.spec["replicas"]:
             metadata = self.metadata(generateName=f"{self.name}-", labels={"site": uid})
-            spec = {"containers": [{"name": "web", "image": self.image}]}
+            env = [{"name": "HOST", "value": self.name}, {"name": "URL", "value": "http://$(HOST)"}]
+            if self.bug == "reorders-variables" and self.api.errors:
+                env.reverse()
+            spec = {"containers": [{"name": "web", "image": self.image, "env": env}]}
             self.api.call("POST", f"{CORE}/pods", {"metadata": metadata, "spec": spec})
             count += 1
         elif count > self.spec["replicas"] and pods:
@@ -125,23 +141,31 @@ class Reconciler:
         title = self.spec["title"]
         running = [pod for pod in pods if pod["status"]["phase"] == "Running"]
         if running and self.status.get("loaded") != title:
+            command = f"load-{title}" + (f"&command={PASSWORD}" if self.bug == "random-command" else "")
             actions: list[Callable[[], None]] = [
-                lambda: self.api.run_command(running[0]["metadata"]["name"], f"load-{title}"),
+                lambda: self.api.run_command(running[0]["metadata"]["name"], command),
                 lambda: self.set_status(loaded=title),
             ]
-            for action in reversed(actions) if self.bug == "exec-after-status" else actions:
+            for action in reversed(actions) if self.bug in ("exec-after-status", "random-command") else actions:
                 action()
 
 
-PASSWORD = secrets.token_hex()
-
-
-def dial_outside() -> None:
-    for address in [("database.test", 5432), ("10.244.9.9", 6379), ("127.0.0.1", 9000)]:
+def dial(*addresses: tuple[str, int]) -> None:
+    for address in addresses:
         try:
             socket.create_connection(address).close()
         except OSError as error:
             print(error, flush=True)
+
+
+def is_unlucky(bug: str) -> bool:
+    """Stands in for a race. With the bug `rare:N:FILE`, it is true for every Nth call in all trials, from the first."""
+    if not bug.startswith("rare:"):
+        return False
+    _, period, path = bug.split(":", 2)
+    with Path(path).open("ab", buffering=0) as calls:
+        calls.write(b".")
+        return calls.tell() % int(period) == 1
 
 
 def main() -> None:
@@ -152,7 +176,9 @@ def main() -> None:
     api, image = Api(), (options.settings / "image").read_text()
     print(f"started in {os.environ['POD_NAMESPACE']}", flush=True)
     if options.bug == "dials":
-        dial_outside()
+        dial(("database.test", 5432), ("10.244.9.9", 6379), ("127.0.0.1", 9000), ("2001:db8::1", 443))
+    if options.bug == "uses-timerfd":
+        os.timerfd_create(time.CLOCK_MONOTONIC)
     handled = (OSError,) if options.bug == "uncaught-error" else (OSError, ApiError)
     while True:
         try:
@@ -163,7 +189,8 @@ def main() -> None:
         except handled as error:
             print(error, flush=True)
             api.connection.close()
-            if options.bug == "stops-after-error":
+            api.errors.append(time.time())
+            if options.bug == "stops-after-error" or is_unlucky(options.bug):
                 time.sleep(86400)
         time.sleep(POLL_SECONDS)
 

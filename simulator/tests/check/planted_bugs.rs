@@ -152,3 +152,55 @@ fn a_stale_cache_shows_a_controller_that_returns_to_the_previous_spec() {
     let fault = "step 2: restart onto a stale cache of websites, from before the edit";
     assert_found(Go, "trusts-cache", fault, ("recreation", "Pod default/blog-*****"));
 }
+
+#[test]
+fn a_field_that_is_random_in_one_step_is_compared_in_the_next() {
+    let fault = "step 2: crash before patch configmaps";
+    assert_found(Python, "random-at-first", fault, ("state", "/data/title: \\\"News"));
+}
+
+#[test]
+fn the_rest_of_a_text_with_a_random_word_is_compared() {
+    let fault = "step 2: crash before patch configmaps";
+    assert_found(Python, "random-word", fault, ("state", "/data/title: <varies> News"));
+}
+
+#[test]
+fn a_random_argument_hides_no_missing_command() {
+    let fault = "step 2: crash before create pods/exec";
+    assert_found(Python, "random-command", fault, ("exec", "- exec blog-*****: load-News "));
+}
+
+#[test]
+fn a_variable_must_stay_before_the_one_that_refers_to_it() {
+    let fault = "step 1: 500 for create secrets";
+    assert_found(Python, "reorders-variables", fault, ("state", "referencesToLaterVariables"));
+}
+
+#[test]
+fn a_timer_that_a_fault_has_started_gets_the_whole_quiet_period() {
+    let options = ["--quiet-period", "2m", "--fault", "step 2: 500 for patch configmaps"];
+    let Some(outcome) = check(Python, "late-rollback", &options) else { return };
+    outcome.assert(1, &["the deletion and recreation of Secret default/blog"]);
+}
+
+/// Checks a controller that stops after one in `period` errors.
+fn check_rare_bug(period: usize) -> Option<Outcome> {
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let bug = format!("rare:{period}:{}/calls", folder.path().display());
+    check_fault(Python, &bug, "step 2: 500 for patch configmaps", &[])
+}
+
+#[test]
+fn a_bug_that_needs_a_race_is_repeated_until_it_is_confirmed() {
+    let Some(outcome) = check_rare_bug(4) else { return };
+    outcome.assert(1, &["Finding 1: the settled state differs", "seen in: 3 of 10 trials"]);
+}
+
+#[test]
+fn an_alarm_that_never_recurs_is_no_pass() {
+    let Some(outcome) = check_rare_bug(1000) else { return };
+    let says =
+        ["Unconfirmed alarm 1: ", "seen in: 1 of 13 trials", "/data/title", "UNDECIDED  a trial"];
+    outcome.assert(5, &says);
+}

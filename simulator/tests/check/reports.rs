@@ -1,6 +1,6 @@
 //! The verdicts other than a finding, the options, and the formats of the report.
 
-use std::fs;
+use std::{fs, net::UdpSocket};
 
 use serde_json::json;
 
@@ -47,10 +47,24 @@ fn a_program_that_exits_at_once_is_undecided() {
 }
 
 #[test]
-fn each_failed_connection_is_named() {
+fn each_failed_connection_is_named_and_those_of_the_start_allow_a_pass() {
     let Some(outcome) = check_fault(Python, "dials", ONE_FAULT, &["--json"]) else { return };
-    let expected = json!(["10.244.9.9:6379", "127.0.0.1:9000", "database.test"]);
-    assert_eq!(outcome.json()["failed_connections"], expected);
+    outcome.assert(0, &[]);
+    let mut expected =
+        vec!["10.244.9.9:6379", "127.0.0.1:9000", "[2001:db8::1]:443", "database.test"];
+    let has_ipv6 = UdpSocket::bind("[::1]:0").is_ok();
+    expected.retain(|it| has_ipv6 || !it.starts_with('['));
+    assert_eq!(outcome.json()["failed_connections"], json!(expected));
+}
+
+#[test]
+fn a_connection_that_a_step_needs_is_no_pass_unless_it_is_ignored() {
+    let Some(outcome) = check_fault(Python, "needs-database", "none", &[]) else { return };
+    outcome.assert(5, &["UNDECIDED  the controller could not connect to database.test"]);
+    let options = ["--ignore-connection", "database.test"];
+    check_fault(Python, "needs-database", "none", &options)
+        .unwrap()
+        .assert(0, &["  database.test"]);
 }
 
 #[test]
@@ -101,4 +115,15 @@ fn real_time_finds_the_same_bug_and_says_so() {
     let Some(outcome) = check(Go, "finalizer-first", &options) else { return };
     outcome
         .assert(1, &["clock: real time, because --real-time is set", "+ ConfigMap default/blog"]);
+}
+
+#[test]
+fn a_controller_with_a_timer_of_the_kernel_runs_in_real_time() {
+    let options = ["--quiet-period", "1s", "--fault", "none"];
+    let Some(outcome) = check(Python, "uses-timerfd", &options) else { return };
+    assert!(
+        outcome.text.contains("real time, because the controller uses timerfd"),
+        "{}",
+        outcome.text
+    );
 }

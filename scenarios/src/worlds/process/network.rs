@@ -116,7 +116,7 @@ pub(super) fn create_net_namespace_for_all_cluster_ips<T: Send>(
     let sockets = with_netlink(Some(&namespace), async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
         netlink.address().add_ip(LOOPBACK_INDEX, CLUSTER_DNS_IP.into(), 8).execute().await?;
-        netlink.route().replace(local_route(Ipv4Addr::new(10, 0, 0, 0), 8)).execute().await?;
+        netlink.route().replace(local_route([10, 0, 0, 0].into(), 8)).execute().await?;
         Ok(listen())
     })??;
     Ok((namespace, sockets))

@@ -7,12 +7,14 @@ mod exec;
 mod filesystem;
 mod network;
 mod output;
+mod processes;
 mod program;
 
 pub(crate) use self::{
     api_server::ApiServerIdentity,
     filesystem::enter_pod_filesystem,
-    network::{ConnectionMonitor, set_up_loopback},
+    network::{ConnectionMonitor, FailedConnections, set_up_loopback},
     output::{ControllerLog, Panic},
+    processes::wait_for_timerfd,
     program::{ControllerProgram, is_executable},
 };

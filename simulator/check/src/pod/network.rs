@@ -1,10 +1,11 @@
-//! The pod's network: only loopback, on which every IPv4 address is local. It names the connections that fail there.
+//! The pod's network: only loopback, on which every address is local. It names the connections that fail there.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::BTreeSet,
+    future::pending,
     io,
-    net::{Ipv4Addr, SocketAddrV4},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
 };
 
 use hickory_proto::op::{Message, ResponseCode};
@@ -19,15 +20,6 @@ const TCP_ACK: u8 = 0x10;
 /// A program may dial without end.
 const MAX_FAILED_CONNECTIONS: usize = 100;
 
-/// A classic BPF program that passes the start of each TCP packet with SYN or RST.
-const HANDSHAKE_FILTER: [SockFilter; 5] = [
-    SockFilter::new(0xb1, 0, 0, 0),  // X = length of the IP header
-    SockFilter::new(0x50, 0, 0, 13), // A = TCP flags
-    SockFilter::new(0x45, 0, 1, (TCP_SYN | TCP_RST) as u32),
-    SockFilter::new(0x06, 0, 0, 80),
-    SockFilter::new(0x06, 0, 0, 0),
-];
-
 /// Sets up the network namespace of the calling thread.
 pub(crate) fn set_up_loopback() -> io::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_io().build()?.block_on(async {
@@ -35,58 +27,68 @@ pub(crate) fn set_up_loopback() -> io::Result<()> {
         tokio::spawn(connection);
         let loopback = LinkUnspec::new_with_ifindex(LOOPBACK_INDEX).up().build();
         netlink.link().set(loopback).execute().await.map_err(io::Error::other)?;
-        // The last two replace the kernel's routes.
-        for (first, length) in [
-            (Ipv4Addr::UNSPECIFIED, 0),
-            (Ipv4Addr::new(127, 0, 0, 0), 8),
-            (Ipv4Addr::LOCALHOST, 32),
-        ] {
-            netlink
-                .route()
-                .replace(local_route(first, length))
-                .execute()
-                .await
-                .map_err(io::Error::other)?;
+        // The routes for 127.0.0.0 replace the kernel's.
+        let ranges = [([0; 4], 0), ([127, 0, 0, 0], 8), ([127, 0, 0, 1], 32)];
+        let ranges = ranges.into_iter().map(|(first, length)| (IpAddr::from(first), length));
+        for (first, length) in ranges.chain(has_ipv6().then_some((Ipv6Addr::UNSPECIFIED.into(), 0)))
+        {
+            let route = local_route(first, length);
+            netlink.route().replace(route).execute().await.map_err(io::Error::other)?;
         }
         Ok(())
     })
 }
 
+/// Whether loopback has an IPv6 address. Without one, a program cannot even try an IPv6 connection.
+fn has_ipv6() -> bool {
+    std::net::UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok()
+}
+
+/// The addresses and DNS names that a program could not reach.
+#[derive(Default)]
+pub(crate) struct FailedConnections {
+    pub(crate) before_steps: BTreeSet<String>,
+    pub(crate) during_steps: BTreeSet<String>,
+}
+
 pub(crate) struct ConnectionMonitor {
-    /// A raw socket, which delivers datagrams like a UDP socket.
-    handshakes: UdpSocket,
+    /// Raw sockets, which deliver datagrams like UDP sockets.
+    ipv4_handshakes: UdpSocket,
+    ipv6_handshakes: Option<UdpSocket>,
     dns: UdpSocket,
-    /// The addresses at which something may listen, besides `127.0.0.0/8`.
+    /// The addresses at which something may listen, besides those of loopback.
     served: (SocketAddrV4, Ipv4Addr),
-    pub(crate) failed: RefCell<BTreeSet<String>>,
+    have_steps_begun: Cell<bool>,
+    pub(crate) failed: RefCell<FailedConnections>,
 }
 
 impl ConnectionMonitor {
     pub(crate) async fn start(api_server: SocketAddrV4, pod_ip: Ipv4Addr) -> io::Result<Self> {
-        let handshakes = Socket::new(Domain::IPV4, Type::RAW.nonblocking(), Some(Protocol::TCP))?;
-        handshakes.attach_filter(&HANDSHAKE_FILTER)?;
-        let dns = UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).await?;
-        let handshakes = UdpSocket::from_std(handshakes.into())?;
-        Ok(Self { handshakes, dns, served: (api_server, pod_ip), failed: RefCell::default() })
+        Ok(Self {
+            ipv4_handshakes: capture_handshakes(Domain::IPV4)?,
+            ipv6_handshakes: has_ipv6().then(|| capture_handshakes(Domain::IPV6)).transpose()?,
+            dns: UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).await?,
+            served: (api_server, pod_ip),
+            have_steps_begun: Cell::new(false),
+            failed: RefCell::default(),
+        })
+    }
+
+    pub(crate) fn begin_steps(&self) {
+        self.have_steps_begun.set(true);
     }
 
     /// Runs until a socket fails.
     pub(crate) async fn run(&self) -> io::Error {
-        let (mut packet, mut query) = ([0; 80], [0; 1500]);
         loop {
             let failed = tokio::select! {
                 biased;
-                read = self.handshakes.recv(&mut packet) => {
-                    read.map(|length| self.failed_address(&packet[..length]).map(|it| it.to_string()))
-                }
-                received = self.dns.recv_from(&mut query) => received.map(|(length, client)| {
-                    let (name, reply) = refuse_query(&query[..length])?;
-                    // The client may have exited.
-                    let _ = self.dns.try_send_to(&reply, client);
-                    Some(name)
-                }),
+                address = self.read_handshake(Some(&self.ipv4_handshakes)) => address,
+                address = self.read_handshake(self.ipv6_handshakes.as_ref()) => address,
+                name = self.answer_query() => name,
             };
-            let mut known = self.failed.borrow_mut();
+            let FailedConnections { before_steps, during_steps } = &mut *self.failed.borrow_mut();
+            let known = if self.have_steps_begun.get() { during_steps } else { before_steps };
             match failed {
                 Ok(failed) if known.len() < MAX_FAILED_CONNECTIONS => known.extend(failed),
                 Ok(_) => {}
@@ -95,23 +97,49 @@ impl ConnectionMonitor {
         }
     }
 
-    /// Returns the address that an IP packet shows to be unreachable.
-    fn failed_address(&self, packet: &[u8]) -> Option<SocketAddrV4> {
-        let tcp = packet.get(usize::from(packet.first()? & 0x0f) * 4..)?;
-        let address = |ip: usize, port: usize| {
-            let (ip, port) =
-                (packet.get(ip..)?.first_chunk::<4>()?, tcp.get(port..)?.first_chunk()?);
-            Some(SocketAddrV4::new(Ipv4Addr::from(*ip), u16::from_be_bytes(*port)))
-        };
-        let (source, target, flags) = (address(12, 0)?, address(16, 2)?, *tcp.get(13)?);
-        let (api_server, pod_ip) = self.served;
-        if flags == TCP_RST | TCP_ACK && tcp[4..8] == [0; 4] {
-            // Only the refusal of a connection has the sequence number 0.
-            return source.ip().is_loopback().then_some(source);
-        }
-        let is_served = target == api_server || *target.ip() == pod_ip || target.ip().is_loopback();
-        (flags & (TCP_SYN | TCP_ACK) == TCP_SYN && !is_served).then_some(target)
+    async fn answer_query(&self) -> io::Result<Option<String>> {
+        let mut query = [0; 1500];
+        let (length, client) = self.dns.recv_from(&mut query).await?;
+        Ok(refuse_query(&query[..length]).map(|(name, reply)| {
+            // The client may have exited.
+            let _ = self.dns.try_send_to(&reply, client);
+            name
+        }))
     }
+
+    async fn read_handshake(&self, socket: Option<&UdpSocket>) -> io::Result<Option<String>> {
+        let (Some(socket), mut packet) = (socket, [0; 80]) else { return pending().await };
+        let (_, source) = socket.recv_from(&mut packet).await?;
+        // Only an IPv4 packet is delivered with its IP header.
+        let header_length = if source.is_ipv4() { usize::from(packet[0] & 0x0f) * 4 } else { 0 };
+        Ok(self.failed_address(source.ip(), &packet[header_length..]).map(|it| it.to_string()))
+    }
+
+    /// Returns the sender of a TCP segment, if the segment answers a connection to an unreachable address.
+    fn failed_address(&self, ip: IpAddr, tcp: &[u8]) -> Option<SocketAddr> {
+        let sender = SocketAddr::new(ip, u16::from_be_bytes([tcp[0], tcp[1]]));
+        let (api_server, pod_ip) = self.served;
+        let is_served = sender == api_server.into() || ip == pod_ip;
+        // Only the refusal of a connection has the sequence number 0.
+        let is_refused = tcp[13] == TCP_RST | TCP_ACK && tcp[4..8] == [0; 4];
+        // A program that listens on all addresses accepts its own connections to other hosts.
+        let is_misdirected = tcp[13] == TCP_SYN | TCP_ACK && !ip.is_loopback();
+        ((is_refused || is_misdirected) && !is_served).then_some(sender)
+    }
+}
+
+/// Opens a socket that gets the start of each TCP packet with SYN or RST.
+fn capture_handshakes(domain: Domain) -> io::Result<UdpSocket> {
+    let load_header_length = if domain == Domain::IPV4 { 0xb1 } else { 0x01 };
+    let socket = Socket::new(domain, Type::RAW.nonblocking(), Some(Protocol::TCP))?;
+    socket.attach_filter(&[
+        SockFilter::new(load_header_length, 0, 0, 0), // X = offset of the TCP header
+        SockFilter::new(0x50, 0, 0, 13),              // A = TCP flags
+        SockFilter::new(0x45, 0, 1, (TCP_SYN | TCP_RST).into()),
+        SockFilter::new(0x06, 0, 0, 80),
+        SockFilter::new(0x06, 0, 0, 0),
+    ])?;
+    UdpSocket::from_std(socket.into())
 }
 
 /// Returns the name that a DNS query asks for, and the reply that it does not exist.

@@ -9,8 +9,8 @@ const PANIC_LINES: usize = 20;
 const MAX_LINE_BYTES: u64 = 64 << 10;
 const SHOWN_LINE_CHARACTERS: usize = 400;
 
-/// What Go and Rust print for a panic, even if the program recovers, and what the JVM and Python print when a thread or
-/// task dies.
+/// The messages of a panic in Go or Rust, even a recovered one, and of an uncaught exception in a thread or task of the
+/// JVM or Python.
 const PANIC_PHRASES: [&str; 5] = [
     "Observed a panic",
     "' panicked at ",

@@ -3,19 +3,15 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
-    env, fs, io,
+    env, io,
     os::unix::process::{CommandExt, ExitStatusExt},
-    path::Path,
     process::ExitStatus,
     sync::Arc,
     thread,
     time::Duration,
 };
 
-use nix::{
-    sys::signal::{Signal, kill, killpg},
-    unistd::{AccessFlags, Pid, access, sethostname},
-};
+use nix::unistd::{AccessFlags, Pid, access, sethostname};
 use serde_json::Value;
 use simulator_kubernetes::{
     ApiService, Cluster, ResolvedContainer, object::Meta, search::ControllerExit,
@@ -31,6 +27,7 @@ use super::{
     api_server::ApiServerIdentity,
     filesystem::{set_pod_file, write_resolver_files},
     output::ControllerLog,
+    processes::KillOnDrop,
 };
 use crate::inputs::Installation;
 
@@ -51,32 +48,6 @@ pub(crate) struct ControllerProgram<'a> {
     pub(crate) log: RefCell<ControllerLog>,
     pub(crate) command_line: RefCell<Vec<String>>,
     pub(crate) written_files: RefCell<BTreeMap<String, Vec<u8>>>,
-}
-
-struct KillOnDrop(Pid);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        // The processes may have ended.
-        let _ = killpg(self.0, Signal::SIGKILL);
-        find_detached_processes()
-            .into_iter()
-            .flatten()
-            .for_each(|it| _ = kill(it, Signal::SIGKILL));
-    }
-}
-
-/// Returns the other processes in this thread's network namespace, which a trial shares only with its program.
-fn find_detached_processes() -> Option<Vec<Pid>> {
-    let own_id = std::process::id().to_string();
-    // Otherwise `/proc` has the IDs of another PID namespace.
-    fs::read_link("/proc/self").ok().filter(|it| it == Path::new(&own_id))?;
-    let network = fs::read_link("/proc/thread-self/ns/net").ok()?;
-    let processes = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
-        let id = entry.file_name().to_str().filter(|it| *it != own_id)?.parse().ok()?;
-        (fs::read_link(entry.path().join("ns/net")).ok()? == network).then(|| Pid::from_raw(id))
-    });
-    Some(processes.collect())
 }
 
 /// Whether a shell would find an executable file for `name`.

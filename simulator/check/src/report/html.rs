@@ -16,8 +16,8 @@ impl Report {
             escape_markup(&self.verdict_line()),
             render_lines(&self.setting())
         );
-        for (number, finding) in (1..).zip(&self.findings) {
-            page += &format!("<h2>Finding {number}: {}</h2>\n", escape_markup(&finding.summary));
+        for (name, finding) in self.numbered_alarms() {
+            page += &format!("<h2>{name}: {}</h2>\n", escape_markup(&finding.summary));
             page.extend(finding.sections().iter().map(render_section));
         }
         let notes = self.note_sections();

@@ -1,6 +1,6 @@
 //! JUnit XML: one failed test case for each finding. Without a finding, the only case is the verdict.
 
-use super::Report;
+use super::{Finding, Report};
 use crate::markup::{escape_markup, write_test_case};
 
 impl Report {
@@ -10,7 +10,8 @@ impl Report {
             let name = format!("finding {number}: {}", finding.summary);
             write_test_case(&mut cases, &self.controller, &name, 0.0, Some(&finding.to_text()));
         }
-        let failure = self.reason.as_ref().map(|why| format!("undecided: {why}"));
+        let alarms: String = self.unconfirmed.iter().map(Finding::to_text).collect();
+        let failure = self.reason.as_ref().map(|why| format!("undecided: {why}\n{alarms}"));
         if self.findings.is_empty() {
             write_test_case(
                 &mut cases,

@@ -20,6 +20,7 @@ use crate::{
     findings::{Alarm, FindingKind},
     inputs::Steps,
     options::CheckOptions,
+    search::{AlarmGroup, Evidence},
     trial::TrialRunner,
 };
 
@@ -64,6 +65,14 @@ pub(crate) enum Undecided {
     NoCompleteReference,
     #[error("no fault was injected")]
     NoFaultInjected,
+    #[error(
+        "a trial went wrong, but too rarely to confirm it. Look for a race in the alarm above, or add --ignore if the difference is harmless"
+    )]
+    UnconfirmedAlarm,
+    #[error(
+        "the controller could not connect to {0}, so the steps did not test the code behind it. If that code does not matter, add --ignore-connection {0}"
+    )]
+    FailedConnection(String),
 }
 
 #[derive(Serialize)]
@@ -71,6 +80,8 @@ pub(crate) struct Report {
     pub(crate) verdict: Verdict,
     reason: Option<String>,
     pub(crate) findings: Vec<Finding>,
+    /// The alarms that did not recur often enough to be findings.
+    pub(crate) unconfirmed: Vec<Finding>,
     /// `KIND NAMESPACE/NAME` of the workload, and the container.
     controller: String,
     pub(crate) command_line: Vec<String>,
@@ -93,10 +104,13 @@ pub(crate) struct Report {
 pub(crate) struct Finding {
     kind: FindingKind,
     summary: String,
-    pub(crate) step: usize,
+    step: usize,
     step_name: String,
     /// `None` if it happens without a fault.
     fault: Option<String>,
+    /// The number of trials with that fault, and of those that showed it.
+    trials: usize,
+    occurrences: usize,
     other_faults: Vec<String>,
     difference: Vec<String>,
     requests: Vec<String>,
@@ -105,18 +119,10 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    /// `alarms` have one cause. The one at `shown` has been repeated.
-    pub(crate) fn new(
-        alarms: &[Alarm],
-        shown: usize,
-        options: &CheckOptions,
-        steps: &Steps,
-    ) -> Self {
-        let Alarm { cause, fault, step, summary, details, requests, log } = alarms[shown].clone();
-        let others = alarms
-            .iter()
-            .filter_map(|it| it.fault.as_ref())
-            .filter(|it| Some(*it) != fault.as_ref());
+    pub(crate) fn new(group: &AlarmGroup, options: &CheckOptions, steps: &Steps) -> Self {
+        let Evidence { alarm, occurrences, trials } = group.strongest().clone();
+        let Alarm { cause, fault, step, summary, details, requests, log } = alarm;
+        let others = group.faults().filter(|it| Some(*it) != fault.as_ref());
         let other_faults = others.map(ToString::to_string).collect();
         let fault = fault.map(|it| it.to_string());
         Self {
@@ -126,6 +132,8 @@ impl Finding {
             step_name: steps.name(step).to_owned(),
             reproduce: options.command_to_repeat(fault.as_deref()),
             fault,
+            trials,
+            occurrences,
             other_faults,
             difference: details,
             requests,
@@ -160,6 +168,7 @@ impl Report {
             verdict: Verdict::Undecided,
             reason: None,
             findings: Vec::new(),
+            unconfirmed: Vec::new(),
             controller: format!("{kind} {namespace}/{name}, container {container}"),
             command_line: options.command.clone(),
             clock: if runner.real_time_reason.is_some() { "real" } else { "virtual" },
@@ -169,15 +178,20 @@ impl Report {
             trials: 0,
             faults_injected: 0,
             seconds: 0.0,
-            notes: Notes { skipped_objects: installation.skipped.clone(), ..Notes::default() },
+            notes: Notes::default(),
             log: Vec::new(),
         }
     }
 
-    pub(crate) fn decide(&mut self, undecided: Option<Undecided>) {
+    pub(crate) fn decide(&mut self, undecided: Option<Undecided>, options: &CheckOptions) {
+        let unconfirmed = (!self.unconfirmed.is_empty()).then_some(Undecided::UnconfirmedAlarm);
         let denied = self.notes.lacks_permission.then_some(Undecided::Denied);
         let not_modelled = (!self.notes.not_modelled.is_empty()).then_some(Undecided::NotModelled);
-        (self.verdict, self.reason) = match undecided.or(denied).or(not_modelled) {
+        let is_ignored = |it: &str| options.ignore_connection.iter().any(|text| it.contains(text));
+        let unreachable = self.notes.needed_connections().find(|it| !is_ignored(it));
+        let unreachable = unreachable.cloned().map(Undecided::FailedConnection);
+        let reason = undecided.or(unconfirmed).or(denied).or(not_modelled).or(unreachable);
+        (self.verdict, self.reason) = match reason {
             _ if !self.findings.is_empty() => (Verdict::Fail, None),
             Some(reason) => (Verdict::Undecided, Some(reason.to_string())),
             None => (Verdict::Pass, None),

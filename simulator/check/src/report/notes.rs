@@ -1,48 +1,60 @@
-//! What the search could not test or did not count, whatever its verdict.
+//! The limits of a search, which the report lists whatever the verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use simulator_kubernetes::search::{Difference, PlannedFault};
 
-use crate::findings::Alarm;
+use crate::{pod::FailedConnections, trial::TrialResult};
 
 #[derive(Default, Serialize)]
 pub(crate) struct Notes {
-    pub(crate) failed_connections: BTreeSet<String>,
-    pub(crate) denied_requests: BTreeSet<String>,
+    failed_connections: BTreeSet<String>,
+    /// The connections that failed in reference runs.
     #[serde(skip)]
-    pub(crate) lacks_permission: bool,
+    plain_connections: FailedConnections,
+    denied_requests: BTreeSet<String>,
+    #[serde(skip)]
+    pub(super) lacks_permission: bool,
     pub(crate) not_modelled: BTreeSet<String>,
-    pub(crate) unknown_resources: BTreeSet<String>,
+    unknown_resources: BTreeSet<String>,
     pub(crate) skipped_objects: Vec<String>,
     pub(crate) varying_fields: Vec<String>,
     pub(crate) missed_faults: Vec<String>,
-    pub(super) unrepeated_alarms: Vec<String>,
     /// One fault for each class of difference and kind of object.
-    pub(super) minor_differences: BTreeMap<String, String>,
+    minor_differences: BTreeMap<String, String>,
 }
 
 impl Notes {
-    /// Adds what the trials have collected.
-    pub(crate) fn merge(&mut self, trials: Self) {
-        let Self { skipped_objects, missed_faults, unrepeated_alarms, .. } = std::mem::take(self);
-        *self = Self { skipped_objects, missed_faults, unrepeated_alarms, ..trials };
+    pub(crate) fn add_trial(&mut self, result: &TrialResult, is_reference: bool) {
+        let (record, FailedConnections { before_steps, during_steps }) =
+            (&result.record, &result.failed_connections);
+        self.failed_connections.extend(before_steps.union(during_steps).cloned());
+        if is_reference {
+            self.plain_connections.before_steps.extend(before_steps.clone());
+            self.plain_connections.during_steps.extend(during_steps.clone());
+        }
+        self.denied_requests.extend(record.denied.clone());
+        self.not_modelled.extend(record.not_modelled.clone());
+        self.unknown_resources.extend(record.unknown_resources.clone());
+        self.lacks_permission |= record.lacks_permission;
     }
 
-    pub(crate) fn add_unrepeated(&mut self, alarm: &Alarm) {
-        let fault = alarm.fault.as_ref().map_or("without a fault".to_owned(), ToString::to_string);
-        self.unrepeated_alarms.push(format!("{} ({fault})", alarm.summary));
+    /// Returns the failed connections, except for those that the controller tries only when it starts.
+    pub(super) fn needed_connections(&self) -> impl Iterator<Item = &String> {
+        let FailedConnections { before_steps, during_steps } = &self.plain_connections;
+        let all = self.failed_connections.iter();
+        all.filter(|it| during_steps.contains(*it) || !before_steps.contains(*it))
     }
 
     pub(crate) fn add_minor_differences(
         &mut self,
         differences: &[Difference],
-        fault: Option<&PlannedFault>,
+        fault: &PlannedFault,
     ) {
         for difference in differences {
             let kind = difference.object.split(' ').next().unwrap_or_default();
-            if let Some((class, fault)) = difference.minor.zip(fault) {
+            if let Some(class) = difference.minor {
                 self.minor_differences
                     .entry(format!("{class}: {kind}"))
                     .or_insert_with(|| fault.to_string());
@@ -66,9 +78,8 @@ impl Notes {
                 list(&self.unknown_resources),
             ),
             ("Not installed, because no CRD defines their kind", self.skipped_objects.clone()),
-            ("Not compared, because they vary without a fault", self.varying_fields.clone()),
+            ("Names and fields that vary without a fault", self.varying_fields.clone()),
             ("Faults that found no occasion", self.missed_faults.clone()),
-            ("Alarms that did not repeat", self.unrepeated_alarms.clone()),
             ("Differences that are usually harmless", minor.collect()),
         ];
         sections.retain(|(_, lines): &(_, Vec<String>)| !lines.is_empty());

@@ -18,6 +18,7 @@ impl Finding {
         };
         let mut sections = vec![
             ("fault", vec![self.fault.clone().unwrap_or_else(plain)]),
+            ("seen in", vec![format!("{} of {} trials", self.occurrences, self.trials)]),
             (heading, self.difference.clone()),
             (
                 "other faults with the same result",
@@ -57,6 +58,15 @@ impl Report {
         lines
     }
 
+    /// Returns the findings and the unconfirmed alarms, each with its name.
+    pub(super) fn numbered_alarms(&self) -> impl Iterator<Item = (String, &Finding)> {
+        [("Finding", &self.findings), ("Unconfirmed alarm", &self.unconfirmed)]
+            .into_iter()
+            .flat_map(|(noun, all)| {
+                (1..).zip(all).map(move |(number, it)| (format!("{noun} {number}"), it))
+            })
+    }
+
     pub(super) fn verdict_line(&self) -> String {
         let Self { faults_injected, trials, seconds, .. } = self;
         let result = match (self.verdict, self.findings.len()) {
@@ -88,11 +98,7 @@ impl Report {
 
     pub(super) fn to_text(&self) -> String {
         let mut parts = vec![self.setting().join("\n") + "\n"];
-        parts.extend(
-            (1..)
-                .zip(&self.findings)
-                .map(|(number, it)| format!("Finding {number}: {}", it.to_text())),
-        );
+        parts.extend(self.numbered_alarms().map(|(name, it)| format!("{name}: {}", it.to_text())));
         parts.extend(Some(self.notes_to_text()).filter(|it| !it.is_empty()));
         parts.push(self.verdict_line());
         parts.join("\n")

@@ -7,21 +7,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use simulator_kubernetes::search::{PlannedFault, Reference};
+use simulator_kubernetes::search::{Focus, PlannedFault, Reference};
 
 use crate::{
     error::CheckError,
     report::Notes,
     trial::{TrialResult, TrialRunner},
 };
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Phase {
-    Reference,
-    Faults,
-    /// These trials wait as long as the reference did, so that only the fault can explain an alarm.
-    Repetitions,
-}
 
 pub(super) struct BatchRunner<'a> {
     runner: &'a TrialRunner,
@@ -32,38 +24,74 @@ pub(super) struct BatchRunner<'a> {
 }
 
 impl<'a> BatchRunner<'a> {
-    pub(super) fn new(runner: &'a TrialRunner, jobs: usize) -> Self {
-        Self { runner, jobs, trial_count: AtomicU64::new(0), notes: Mutex::default() }
+    pub(super) fn new(runner: &'a TrialRunner, jobs: usize, notes: Notes) -> Self {
+        Self { runner, jobs, trial_count: AtomicU64::new(0), notes: Mutex::new(notes) }
     }
 
-    /// Runs one trial for each fault, and returns the results in that order.
-    pub(super) fn run(
+    /// Runs all steps without a fault, `count` times.
+    pub(super) fn run_references(&self, count: usize) -> Result<Vec<TrialResult>, CheckError> {
+        self.run_in_parallel("runs without a fault", &vec![(); count], |()| {
+            self.run_trial(None, None)
+        })
+    }
+
+    /// For each of `steps`, runs a trial that is timed like one with a fault in that step, but has none.
+    pub(super) fn run_controls(
         &self,
-        phase: Phase,
-        faults: &[Option<&PlannedFault>],
-        reference: Option<&Reference>,
+        steps: &[usize],
+        reference: &Reference,
     ) -> Result<Vec<TrialResult>, CheckError> {
-        let label = match phase {
-            Phase::Reference => "runs without a fault",
-            Phase::Faults => "faults",
-            Phase::Repetitions => "repetitions",
-        };
+        self.run_in_parallel("runs without a fault", steps, |&step| {
+            self.run_trial(None, Some(Focus { step, reference }))
+        })
+    }
+
+    /// Runs one trial for each fault. The results have only the steps that differ from the reference.
+    pub(super) fn run_faults(
+        &self,
+        label: &str,
+        faults: &[&PlannedFault],
+        reference: &Reference,
+    ) -> Result<Vec<TrialResult>, CheckError> {
+        self.run_in_parallel(label, faults, |&fault| {
+            let focus = Focus { step: fault.last_step(), reference };
+            let mut result = self.run_trial(Some(fault), Some(focus))?;
+            // A search has hundreds of trials, so this bounds its memory.
+            result.record.steps.retain(|step, record| {
+                let differences = reference.compare(*step, record, Some(fault));
+                let is_major = differences.iter().any(|it| it.minor.is_none());
+                if *step == focus.step && !is_major {
+                    self.notes.lock().add_minor_differences(&differences, fault);
+                }
+                is_major
+            });
+            Ok(result)
+        })
+    }
+
+    /// Returns the results in the order of `inputs`.
+    fn run_in_parallel<T: Sync>(
+        &self,
+        label: &str,
+        inputs: &[T],
+        run: impl Fn(&T) -> Result<TrialResult, CheckError> + Sync,
+    ) -> Result<Vec<TrialResult>, CheckError> {
         let (next, results) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
         let work = || {
-            while let Some((index, fault)) =
-                faults.iter().enumerate().nth(next.fetch_add(1, Relaxed))
+            while let Some((index, input)) =
+                inputs.iter().enumerate().nth(next.fetch_add(1, Relaxed))
             {
-                let result = self.run_trial(phase, *fault, reference);
+                let result = run(input);
                 if result.is_err() {
-                    next.store(faults.len(), Relaxed);
+                    next.store(inputs.len(), Relaxed);
                 }
                 let mut results = results.lock();
                 results.push((index, result));
-                show_progress(&format!("{label}: {} of {}", results.len(), faults.len()));
+                show_progress(&format!("{label}: {} of {}", results.len(), inputs.len()));
             }
         };
         thread::scope(|scope| {
-            (0..self.jobs.min(faults.len())).for_each(|_| drop(scope.spawn(work)))
+            (0..self.jobs.min(inputs.len())).for_each(|_| drop(scope.spawn(work)))
         });
         show_progress("");
         let mut results = results.into_inner();
@@ -73,37 +101,11 @@ impl<'a> BatchRunner<'a> {
 
     fn run_trial(
         &self,
-        phase: Phase,
         fault: Option<&PlannedFault>,
-        reference: Option<&Reference>,
+        focus: Option<Focus>,
     ) -> Result<TrialResult, CheckError> {
-        let mut result = self.runner.run(
-            self.trial_count.fetch_add(1, Relaxed),
-            fault,
-            reference,
-            phase == Phase::Faults,
-        )?;
-        let (record, mut notes) = (&mut result.record, self.notes.lock());
-        notes.failed_connections.append(&mut result.failed_connections);
-        notes.denied_requests.append(&mut record.denied);
-        notes.not_modelled.append(&mut record.not_modelled);
-        notes.unknown_resources.append(&mut record.unknown_resources);
-        notes.lacks_permission |= record.lacks_permission;
-        drop(notes);
-        if let Some(reference) = reference {
-            // A search has hundreds of trials, and only their differences matter.
-            let last = record.steps.last_key_value().map(|(step, _)| *step);
-            let mut minor = Vec::new();
-            record.steps.retain(|step, it| {
-                let differences = reference.compare(*step, it, fault);
-                let is_major = differences.iter().any(|it| it.minor.is_none());
-                if Some(*step) == last && !is_major {
-                    minor = differences;
-                }
-                is_major
-            });
-            self.notes.lock().add_minor_differences(&minor, fault);
-        }
+        let result = self.runner.run(self.trial_count.fetch_add(1, Relaxed), fault, focus)?;
+        self.notes.lock().add_trial(&result, focus.is_none());
         Ok(result)
     }
 }

@@ -1,29 +1,33 @@
 //! Decides which trials to run: the reference, one for each fault, and the repetitions of each alarm.
 
 mod batch;
+mod evidence;
 
-use std::{collections::BTreeMap, num::NonZero, sync::atomic::Ordering::Relaxed, thread};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZero,
+    sync::atomic::Ordering::Relaxed,
+    thread,
+};
 
 use simulator_kubernetes::search::{
     FaultInPlan, PlannedFault, Reference, RunFailure, RunRecord, plan_faults,
 };
 
-use self::batch::{BatchRunner, Phase};
+use self::batch::BatchRunner;
+pub(crate) use self::evidence::{AlarmGroup, Evidence};
 use crate::{
     error::CheckError,
-    findings::{Alarm, Cause, FindingKind, find_alarm},
+    findings::{Alarm, find_alarm},
     options::{CheckOptions, NO_FAULT},
-    report::{Finding, Report, Undecided},
+    report::{Finding, Notes, Report, Undecided},
     trial::{TrialResult, TrialRunner},
 };
 
-const FIRST_REFERENCE_RUNS: usize = 3;
-/// Before an alarm is believed, more runs show what else varies without a fault.
-const FURTHER_REFERENCE_RUNS: usize = 3;
-/// An alarm is a finding if it recurs in two of three repetitions of one of its first faults.
-const REPETITIONS: usize = 3;
-const RECURRENCES_NEEDED: usize = 2;
-const FAULTS_REPEATED_PER_ALARM: usize = 3;
+const REFERENCE_RUNS: usize = 3;
+/// Each round repeats every alarm that is not yet confirmed, with its fault and without it.
+const ROUNDS: usize = 4;
+const TRIALS_PER_ROUND: usize = 3;
 /// Trials in real time mostly wait.
 const REAL_TIME_JOBS: usize = 16;
 
@@ -33,8 +37,10 @@ struct Search<'a> {
     batches: BatchRunner<'a>,
     reference: Reference,
     report: Report,
-    /// The alarms of runs that had no fault.
+    /// The alarms of the reference runs and the controls.
     plain_alarms: Vec<Alarm>,
+    plain_trial_count: usize,
+    trials_by_fault: BTreeMap<PlannedFault, Vec<TrialResult>>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "the report says how long the search took")]
@@ -43,24 +49,36 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
     // A trial leaves its core idle while it waits for the program.
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = if runner.real_time_reason.is_some() { REAL_TIME_JOBS } else { cores + 1 };
-    let batches = BatchRunner::new(runner, options.jobs.map_or(jobs, usize::from));
-    let (reference, report) = (Reference::default(), Report::new(options, runner));
-    let mut search =
-        Search { options, runner, batches, reference, report, plain_alarms: Vec::new() };
+    let mut notes = Notes::default();
+    notes.skipped_objects.clone_from(&runner.installation.skipped);
+    let batches = BatchRunner::new(runner, options.jobs.map_or(jobs, usize::from), notes);
+    let (reference, plain_alarms, plain_trial_count, trials_by_fault) = Default::default();
+    let report = Report::new(options, runner);
+    let mut search = Search {
+        options,
+        runner,
+        batches,
+        reference,
+        report,
+        plain_alarms,
+        plain_trial_count,
+        trials_by_fault,
+    };
     let undecided = search.run()?;
     let Search { batches, mut report, reference, .. } = search;
-    report.notes.merge(batches.notes.into_inner());
+    report.notes = batches.notes.into_inner();
     report.notes.varying_fields = reference.varying_fields();
     (report.trials, report.seconds) =
         (batches.trial_count.load(Relaxed), began.elapsed().as_secs_f64());
-    report.decide(undecided);
+    report.decide(undecided, options);
     Ok(report)
 }
 
 impl Search<'_> {
     /// Returns the reason why a lack of findings would prove nothing.
     fn run(&mut self) -> Result<Option<Undecided>, CheckError> {
-        let references = self.run_references(FIRST_REFERENCE_RUNS)?;
+        let references = self.batches.run_references(REFERENCE_RUNS)?;
+        self.learn_from(&references);
         self.report.command_line.clone_from(&references[0].command_line);
         if let Some(reason) = self.find_reason_to_stop(&references)? {
             self.report.log = references[0].log.last_lines.iter().cloned().collect();
@@ -73,10 +91,15 @@ impl Search<'_> {
         plan.retain(|it| it.fault.first_step() <= self.runner.steps.deletion_step());
         let example = plan.get(plan.len() / 2).map(|it| it.fault.to_string()).unwrap_or_default();
         plan.retain(|it| filter != NO_FAULT && it.fault.to_string().contains(filter));
-        let results = self.try_faults(&plan)?;
-        let alarms = self.find_alarms(&plan, &results)?;
-        self.report_plain_alarms();
-        self.report_repeatable(alarms)?;
+        self.try_faults(&plan)?;
+        // The command that repeats a finding names one fault, and the finding may depend on a race.
+        if let Some(named) = plan.iter().find(|it| it.fault.to_string() == filter)
+            && self.group_alarms().is_empty()
+        {
+            self.run_faults("repetitions", &[&named.fault; ROUNDS * TRIALS_PER_ROUND])?;
+        }
+        self.repeat_alarms()?;
+        self.report_alarms();
         let is_complete =
             records.iter().any(|it| it.steps.contains_key(&self.runner.steps.deletion_step()));
         Ok(match self.report.faults_injected {
@@ -90,17 +113,15 @@ impl Search<'_> {
         })
     }
 
-    fn run_references(&mut self, count: usize) -> Result<Vec<TrialResult>, CheckError> {
-        let results = self.batches.run(Phase::Reference, &vec![None; count], None)?;
-        for result in &results {
-            result
-                .record
-                .steps
-                .iter()
-                .for_each(|(step, record)| self.reference.learn(*step, record));
+    /// Adds runs without a fault to the reference.
+    fn learn_from(&mut self, results: &[TrialResult]) {
+        for result in results {
+            for (step, record) in &result.record.steps {
+                self.reference.learn(*step, record);
+            }
             self.plain_alarms.extend(find_alarm(result, None, &self.reference, &self.runner.steps));
         }
-        Ok(results)
+        self.plain_trial_count += results.len();
     }
 
     /// Tells a mistake in the inputs, and a controller that cannot work here, from a bug in the controller.
@@ -152,116 +173,85 @@ impl Search<'_> {
     }
 
     /// Runs a trial for each fault, and one more if the controller has missed a write that it usually makes.
-    fn try_faults(&mut self, plan: &[FaultInPlan]) -> Result<Vec<TrialResult>, CheckError> {
-        let faults: Vec<_> = plan.iter().map(|it| Some(&it.fault)).collect();
-        let mut results = self.batches.run(Phase::Faults, &faults, Some(&self.reference))?;
-        let is_missed = |index: &usize| {
-            let record = &results[*index].record;
-            plan[*index].is_certain && !record.has_fault_occurred && record.failure.is_none()
+    fn try_faults(&mut self, plan: &[FaultInPlan]) -> Result<(), CheckError> {
+        self.run_faults("faults", &plan.iter().map(|it| &it.fault).collect::<Vec<_>>())?;
+        let find_missed = |search: &Self| -> Vec<&PlannedFault> {
+            let missed = plan.iter().filter(|it| it.is_certain && !search.has_occurred(&it.fault));
+            missed.map(|it| &it.fault).collect()
         };
-        let missed: Vec<usize> = (0..plan.len()).filter(is_missed).collect();
-        let again: Vec<_> = missed.iter().map(|index| faults[*index]).collect();
-        let repeated = self.batches.run(Phase::Faults, &again, Some(&self.reference))?;
-        for (index, result) in missed.into_iter().zip(repeated) {
-            results[index] = result;
-        }
-        for (planned, result) in plan.iter().zip(&results) {
-            self.report.faults_injected += usize::from(result.record.has_fault_occurred);
-            if planned.is_certain && !result.record.has_fault_occurred {
-                self.report.notes.missed_faults.push(planned.fault.to_string());
-            }
-        }
-        Ok(results)
+        self.run_faults("faults", &find_missed(self))?;
+        self.batches.notes.lock().missed_faults =
+            find_missed(self).into_iter().map(ToString::to_string).collect();
+        self.report.faults_injected = plan.iter().filter(|it| self.has_occurred(&it.fault)).count();
+        Ok(())
     }
 
-    /// Learns more about what varies, and returns the alarms that remain, by cause.
-    fn find_alarms(
-        &mut self,
-        plan: &[FaultInPlan],
-        results: &[TrialResult],
-    ) -> Result<BTreeMap<Cause, Vec<Alarm>>, CheckError> {
-        let trials = || plan.iter().map(|it| &it.fault).zip(results);
-        let has_alarm = trials().any(|(fault, result)| self.alarm_of(fault, result).is_some());
-        if has_alarm || (1..RECURRENCES_NEEDED).contains(&self.plain_alarms.len()) {
-            self.run_references(FURTHER_REFERENCE_RUNS)?;
-        }
-        // The steps before a fault are further runs without one.
-        for (fault, result) in trials() {
-            let end = if result.record.has_fault_occurred {
-                fault.last_step()
-            } else {
-                fault.first_step()
-            };
+    fn has_occurred(&self, fault: &PlannedFault) -> bool {
+        self.trials_by_fault[fault].iter().any(|it| it.record.has_fault_occurred)
+    }
+
+    fn run_faults(&mut self, label: &str, faults: &[&PlannedFault]) -> Result<(), CheckError> {
+        let results = self.batches.run_faults(label, faults, &self.reference)?;
+        for (&fault, result) in faults.iter().zip(results) {
+            // The steps before a fault are further runs without one.
+            let has_occurred = result.record.has_fault_occurred;
+            let end = if has_occurred { fault.last_step() } else { fault.first_step() };
             for (step, record) in result.record.steps.range(..end) {
-                if self.reference.compare(*step, record, None).iter().any(|it| it.minor.is_none()) {
+                if !self.reference.allows(*step, record, None) {
                     self.reference.learn(*step, record);
                 }
             }
+            self.trials_by_fault.entry(fault.clone()).or_default().push(result);
         }
-        let alarms: Vec<Alarm> =
-            trials().filter_map(|(fault, result)| self.alarm_of(fault, result)).collect();
-        let (plain, alarms): (Vec<_>, Vec<_>) =
-            alarms.into_iter().partition(|it| it.fault.is_none());
-        self.plain_alarms
-            .extend(plain.into_iter().filter(|it| it.cause.kind != FindingKind::LeftBehind));
-        Ok(group_by_cause(alarms))
-    }
-
-    fn alarm_of(&self, fault: &PlannedFault, result: &TrialResult) -> Option<Alarm> {
-        find_alarm(result, Some(fault), &self.reference, &self.runner.steps)
-    }
-
-    fn report_plain_alarms(&mut self) {
-        for alarms in group_by_cause(self.plain_alarms.clone()).into_values() {
-            if alarms.len() >= RECURRENCES_NEEDED {
-                self.report.findings.push(Finding::new(
-                    &alarms,
-                    0,
-                    self.options,
-                    &self.runner.steps,
-                ));
-            } else {
-                self.report.notes.add_unrepeated(&alarms[0]);
-            }
-        }
-    }
-
-    fn report_repeatable(&mut self, alarms: BTreeMap<Cause, Vec<Alarm>>) -> Result<(), CheckError> {
-        let is_known = |cause: &Cause| {
-            self.plain_alarms.iter().filter(|it| it.cause == *cause).count() >= RECURRENCES_NEEDED
-        };
-        let mut open: Vec<Vec<Alarm>> =
-            alarms.into_iter().filter(|it| !is_known(&it.0)).map(|it| it.1).collect();
-        let mut findings = Vec::new();
-        for round in 0..FAULTS_REPEATED_PER_ALARM {
-            let unrepeated = open.extract_if(.., |alarms| alarms.len() <= round);
-            unrepeated.for_each(|alarms| self.report.notes.add_unrepeated(&alarms[0]));
-            let faults: Vec<_> =
-                open.iter().flat_map(|it| [it[round].fault.as_ref(); REPETITIONS]).collect();
-            let results = self.batches.run(Phase::Repetitions, &faults, Some(&self.reference))?;
-            let mut results = results.chunks(REPETITIONS);
-            let confirmed = open.extract_if(.., |alarms| {
-                let Alarm { fault, cause, .. } = &alarms[round];
-                let again = results.next().into_iter().flatten();
-                let again = again.filter_map(|it| self.alarm_of(fault.as_ref()?, it));
-                again.filter(|it| it.fault.is_some() && it.cause.overlaps(cause)).count()
-                    >= RECURRENCES_NEEDED
-            });
-            findings.extend(
-                confirmed.map(|it| Finding::new(&it, round, self.options, &self.runner.steps)),
-            );
-        }
-        open.iter().for_each(|alarms| self.report.notes.add_unrepeated(&alarms[0]));
-        findings.sort_by_key(|it| it.step);
-        self.report.findings.extend(findings);
         Ok(())
     }
-}
 
-fn group_by_cause(alarms: Vec<Alarm>) -> BTreeMap<Cause, Vec<Alarm>> {
-    let mut groups = BTreeMap::<Cause, Vec<Alarm>>::new();
-    for alarm in alarms {
-        groups.entry(alarm.cause.clone()).or_default().push(alarm);
+    /// Returns the alarms of all trials so far, judged by the current reference.
+    fn group_alarms(&self) -> Vec<AlarmGroup> {
+        let with_fault = self.trials_by_fault.iter().flat_map(|(fault, results)| {
+            let alarm = |it| find_alarm(it, Some(fault), &self.reference, &self.runner.steps);
+            results.iter().filter_map(alarm)
+        });
+        let alarms: Vec<Alarm> = self.plain_alarms.iter().cloned().chain(with_fault).collect();
+        let plain = alarms.iter().skip(self.plain_alarms.len()).filter(|it| it.fault.is_none());
+        let plain_trials = self.plain_trial_count + plain.count();
+        AlarmGroup::collect(alarms.into_iter(), |fault| {
+            fault.map_or(plain_trials, |it| self.trials_by_fault[it].len())
+        })
     }
-    groups
+
+    fn unconfirmed_alarms(&self) -> Vec<Alarm> {
+        let groups = self.group_alarms();
+        groups
+            .iter()
+            .filter(|it| !it.is_confirmed())
+            .map(|it| it.most_promising().clone())
+            .collect()
+    }
+
+    /// Repeats each alarm until it is confirmed, or a control shows that it needs no fault.
+    fn repeat_alarms(&mut self) -> Result<(), CheckError> {
+        for _ in 0..ROUNDS {
+            let step_under_test =
+                |it: Alarm| it.fault.as_ref().map_or(it.step, PlannedFault::last_step);
+            let steps: BTreeSet<usize> =
+                self.unconfirmed_alarms().into_iter().map(step_under_test).collect();
+            let steps = Vec::from_iter(steps).repeat(TRIALS_PER_ROUND);
+            self.learn_from(&self.batches.run_controls(&steps, &self.reference)?);
+            let faults: BTreeSet<PlannedFault> =
+                self.unconfirmed_alarms().into_iter().filter_map(|it| it.fault).collect();
+            self.run_faults("repetitions", &Vec::from_iter(&faults).repeat(TRIALS_PER_ROUND))?;
+        }
+        Ok(())
+    }
+
+    fn report_alarms(&mut self) {
+        let mut groups = self.group_alarms();
+        groups.sort_by_key(|it| (it.strongest().alarm.fault.is_some(), it.strongest().alarm.step));
+        for group in groups {
+            let Report { findings, unconfirmed, .. } = &mut self.report;
+            let list = if group.is_confirmed() { findings } else { unconfirmed };
+            list.push(Finding::new(&group, self.options, &self.runner.steps));
+        }
+    }
 }

@@ -206,9 +206,7 @@ impl<'a> RestartCheck<'a> {
             let limit = self.quiet_period.saturating_mul(SETUP_TIMEOUT_IN_QUIET_PERIODS);
             let setup = timeout(limit.max(Duration::from_secs(10)), self.setup.run(&cluster)).await;
             setup.map_err(|_| RestartFailure::StepTimedOut { step: 0 })?;
-            let record = Trial { rules, fault, reference: None, settles_early: false }
-                .run(&cluster, self)
-                .await;
+            let record = Trial { rules, fault, focus: None }.run(&cluster, self).await;
             faulted_write.clone_from(&record.faulted_write);
             Ok(record)
         };

@@ -24,5 +24,5 @@ pub use self::{
     plan::{FaultInPlan, plan_faults},
     record::{RunFailure, RunRecord, StepError, StepRecord},
     reference::Reference,
-    trial::{ControllerExit, Rules, Subject, Trial},
+    trial::{ControllerExit, Focus, Rules, Subject, Trial},
 };

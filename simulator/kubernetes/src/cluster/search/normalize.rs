@@ -69,7 +69,7 @@ pub(super) fn object_key(object: &Value) -> String {
 }
 
 /// Whether `path` is `ancestor`, or a field below it.
-pub(super) fn is_at_or_below(path: &str, ancestor: &str) -> bool {
+fn is_at_or_below(path: &str, ancestor: &str) -> bool {
     path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 

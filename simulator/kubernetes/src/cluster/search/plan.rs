@@ -60,16 +60,17 @@ fn identify_writes(
     record: &StepRecord,
     stable_names: &BTreeSet<ObjectName>,
 ) -> Vec<WriteId> {
-    let writes = &record.log.writes;
-    let identify = |(index, call): (usize, &ApiRequest)| {
-        let mut write = WriteId { step, request: call.clone(), occurrence: 0 };
-        if !name_of(call).is_some_and(|name| stable_names.contains(&name)) {
-            (write.request.namespace, write.request.name) = (None, None);
+    let mut counts = BTreeMap::<ApiRequest, usize>::new();
+    let identify = |call: &ApiRequest| {
+        let unnamed = ApiRequest { namespace: None, name: None, ..call.clone() };
+        let is_named = name_of(call).is_some_and(|name| stable_names.contains(&name));
+        let request = if is_named { call.clone() } else { unnamed.clone() };
+        for covering in BTreeSet::from([unnamed, request.clone()]) {
+            *counts.entry(covering).or_default() += 1;
         }
-        write.occurrence = writes[..=index].iter().filter(|it| write.covers(it)).count();
-        write
+        WriteId { step, occurrence: counts[&request], request }
     };
-    writes.iter().enumerate().map(identify).collect()
+    record.log.writes.iter().map(identify).collect()
 }
 
 struct StepPlanner<'a> {

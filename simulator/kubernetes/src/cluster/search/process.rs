@@ -29,7 +29,7 @@ use crate::{
     },
 };
 
-/// What the controller gets for a request.
+/// The outcome of a request for the controller.
 pub(in crate::cluster) enum Delivery {
     Response(ApiResponse),
     ConnectionReset,
@@ -54,7 +54,7 @@ pub(super) struct FaultProgress {
     pub(super) stall: Option<Fault>,
     pub(super) write: Option<(usize, ApiRequest)>,
     /// The cluster as a lagging API server has it.
-    pub(super) stale_server: Option<ApiServer>,
+    stale_server: Option<ApiServer>,
     /// The resource whose lists that server answers now.
     pub(super) stale_resource: Option<String>,
 }
@@ -91,6 +91,10 @@ impl Interceptor {
 
     pub(super) fn describe_fault_in_journal(&self) {
         self.fault.iter().for_each(|fault| self.journal.lock().record_fault(&fault.to_string()));
+    }
+
+    pub(super) fn keep_stale_copy(&self, api: &ApiServer) {
+        self.progress.lock().stale_server = Some(api.snapshot());
     }
 
     /// Returns the fault if `call` is its write, provided that the call changes something.
@@ -199,7 +203,7 @@ impl Interceptor {
         let fault = match self.fault_for(call) {
             Some(PlannedFault::AtWrite(_, fault)) => Some(*fault),
             Some(_) => {
-                self.progress.lock().stale_server = Some(api.snapshot());
+                self.keep_stale_copy(api);
                 None
             }
             None => None,

@@ -1,4 +1,4 @@
-//! What one trial leaves behind for the comparison and the report.
+//! The record of one trial, for the comparison and the report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

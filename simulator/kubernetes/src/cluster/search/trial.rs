@@ -33,9 +33,9 @@ use crate::{
 const STEP_TIMEOUT_IN_QUIET_PERIODS: u32 = 10;
 /// A controller that has not taken its Lease by then may use that Lease for something else.
 const STARTUP_TIMEOUT_IN_QUIET_PERIODS: u32 = 6;
-/// The quiet period of a step that already equals the reference, and of the built-in controllers.
-const SHORT_QUIET_PERIOD: Duration = Duration::from_mins(1);
-/// The quiet period of a step that equals the reference, and has no fault.
+/// The quiet period of the built-in controllers.
+const CLUSTER_QUIET_PERIOD: Duration = Duration::from_mins(1);
+/// The quiet period of a step that equals the reference, unless it is the step under test.
 const MINIMAL_QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// How long watches lag, and how long the controller is down for an edit.
 const OUTAGE_PERIOD: Duration = Duration::from_secs(20);
@@ -86,10 +86,15 @@ pub struct Rules {
 pub struct Trial<'a> {
     pub rules: &'a Rules,
     pub fault: Option<&'a PlannedFault>,
-    /// With a reference, the trial ends once the fault's effect is known.
-    pub reference: Option<&'a Reference>,
-    /// Whether a step that equals the reference settles sooner. A controller's timers then fall into other steps.
-    pub settles_early: bool,
+    /// Without one, the trial runs all steps, and waits for the whole quiet period in each.
+    pub focus: Option<Focus<'a>>,
+}
+
+/// Shortens a trial to the step under test. Other steps settle as soon as they equal the reference.
+#[derive(Clone, Copy)]
+pub struct Focus<'a> {
+    pub step: usize,
+    pub reference: &'a Reference,
 }
 
 struct RunningTrial<'a> {
@@ -213,9 +218,9 @@ impl RunningTrial<'_> {
                 Some(fault) => self.run_step_with_fault(step, fault).await?,
                 None => self.apply_step(step).await?,
             }
-            let has_fault = fault.is_some_and(|it| step == it.last_step());
-            let period = if has_fault { SHORT_QUIET_PERIOD } else { MINIMAL_QUIET_PERIOD };
-            let record = self.settle(step, period).await?;
+            // A fault may start a timer that does harm long after the step has reached the right state.
+            let focus = self.trial.focus.filter(|it| it.step != step);
+            let record = self.settle(step, focus.map(|it| it.reference)).await?;
             let api = self.cluster.server.api.lock();
             rules.invariants.iter().try_for_each(|it| it.check(&api, true))?;
             self.steps.borrow_mut().insert(step, Arc::new(record));
@@ -225,19 +230,14 @@ impl RunningTrial<'_> {
 
     /// An error may stop a worker or leak a lock after the step's work is done, which only the next step shows.
     fn needs_step(&self, step: usize) -> bool {
-        let (Some(fault), Some(reference)) = (self.trial.fault, self.trial.reference) else {
+        let Trial { fault, focus: Some(Focus { step: tested, reference }), .. } = self.trial else {
             return true;
         };
-        let last = fault.last_step();
-        let equals_reference = || {
-            let differences = reference.compare(last, &self.steps.borrow()[&last], Some(fault));
-            differences.iter().all(|it| it.minor.is_some())
+        let needs_next = |fault: &PlannedFault| {
+            fault.is_error() && reference.allows(tested, &self.steps.borrow()[&tested], Some(fault))
         };
-        step <= last
-            || (step == last + 1
-                && fault.is_error()
-                && reference.has_step(step)
-                && equals_reference())
+        step <= tested
+            || (step == tested + 1 && reference.has_step(step) && fault.is_none_or(needs_next))
     }
 
     async fn apply_step(&self, step: usize) -> Outcome {
@@ -281,11 +281,10 @@ impl RunningTrial<'_> {
             }
             PlannedFault::StaleRestart { cached_before, resource, .. } => {
                 if *cached_before == StepMoment::Edit {
-                    let copy = self.cluster.server.api.lock().snapshot();
-                    interceptor.progress.lock().stale_server = Some(copy);
+                    interceptor.keep_stale_copy(&self.cluster.server.api.lock());
                 }
                 apply.await?;
-                self.settle(step, MINIMAL_QUIET_PERIOD).await?;
+                self.settle(step, self.trial.focus.map(|it| it.reference)).await?;
                 self.restart_onto_stale_cache(resource.as_deref().unwrap_or(ALL_RESOURCES)).await;
                 Ok(())
             }
@@ -340,8 +339,8 @@ impl RunningTrial<'_> {
         }
     }
 
-    /// Waits for a quiet period, or only for `short_period` if the step then equals the reference.
-    async fn settle(&self, step: usize, short_period: Duration) -> Outcome<StepRecord> {
+    /// Waits for a quiet period, or only until the step equals `goal`.
+    async fn settle(&self, step: usize, goal: Option<&Reference>) -> Outcome<StepRecord> {
         let quiet = async {
             let mut compared_at = None;
             loop {
@@ -349,23 +348,23 @@ impl RunningTrial<'_> {
                 let (activity, change, is_disturbed) = self.last_activity_and_change();
                 let periods = if is_disturbed { STARTUP_TIMEOUT_IN_QUIET_PERIODS } else { 1 };
                 let settled_at = (activity + self.quiet_period() * periods)
-                    .max(change + self.quiet_period().min(SHORT_QUIET_PERIOD));
-                let (now, compare_at) = (Instant::now(), activity.max(change) + short_period);
+                    .max(change + self.quiet_period().min(CLUSTER_QUIET_PERIOD));
+                let (now, compare_at) =
+                    (Instant::now(), activity.max(change) + MINIMAL_QUIET_PERIOD);
                 if now >= settled_at && self.interceptor.signals.borrow().lag.is_none() {
                     return Ok(self.record_step());
                 }
-                if let Some(reference) = self.trial.reference.filter(|_| self.trial.settles_early)
+                if let Some(reference) = goal
                     && now >= compare_at
                     && !is_disturbed
                     && compared_at.replace(compare_at) != Some(compare_at)
                 {
                     let record = self.record_step();
-                    let differences = reference.compare(step, &record, self.trial.fault);
-                    if differences.iter().all(|it| it.minor.is_some()) {
+                    if reference.allows(step, &record, self.trial.fault) {
                         return Ok(record);
                     }
                 }
-                let times = [settled_at, compare_at, now + short_period].into_iter();
+                let times = [settled_at, compare_at, now + MINIMAL_QUIET_PERIOD].into_iter();
                 sleep_until(times.filter(|it| *it > now).min().unwrap_or(now)).await;
             }
         };

@@ -1,8 +1,11 @@
 //! Rewrites an object so that the order of its lists' items no longer counts where Kubernetes ignores it.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value};
 
 use super::{MergeShape, TypeNode, TypeSchema};
+use crate::object::Meta;
 
 impl TypeSchema {
     /// Turns each list with merge keys into a map, whose keys look like `name=web`, and sorts each set. Conditions
@@ -26,6 +29,9 @@ fn convert(value: Value, field: &str, node: Option<&TypeNode>) -> Value {
             if node.is_some_and(|it| matches!(it.shape, MergeShape::Set)) {
                 items.sort_by_cached_key(Value::to_string);
             }
+            if field == "env" {
+                mark_unresolved_references(&mut items);
+            }
             let item_type = node.map(|it| it.list_item_type().as_ref());
             let items = items.into_iter().map(|item| convert(item, "", item_type));
             match merge_keys(field, node).as_slice() {
@@ -34,6 +40,20 @@ fn convert(value: Value, field: &str, node: Option<&TypeNode>) -> Value {
             }
         }
         other => other,
+    }
+}
+
+/// The kubelet expands `$(NAME)` only if `NAME` comes earlier in the list, so that much of the order counts.
+fn mark_unresolved_references(variables: &mut [Value]) {
+    let mut later = BTreeSet::new();
+    for variable in variables.iter_mut().rev() {
+        let references = variable.text("/value").split("$(").skip(1);
+        let names = references.filter_map(|it| Some(it.split_once(')')?.0));
+        let unresolved: Vec<&str> = names.filter(|it| later.contains(*it)).collect();
+        if !unresolved.is_empty() {
+            variable["referencesToLaterVariables"] = unresolved.join(", ").into();
+        }
+        later.insert(variable.text("/name").to_owned());
     }
 }
 

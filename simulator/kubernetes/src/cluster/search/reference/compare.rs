@@ -1,13 +1,16 @@
-//! Compares one step with the reference: the settled state, the creations and deletions, and the commands.
+//! Compares the objects of one step with the reference: their settled state, and their creations and deletions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter::successors,
     sync::Arc,
 };
 
 use super::{
     Reference,
-    variation::{ObjectsByKey, are_untouched},
+    names::ObjectsByKey,
+    objects_at,
+    variation::{RANDOM_KEYS, Variation, sorted_values},
 };
 use crate::{
     api::CreateDeleteCounts,
@@ -26,25 +29,22 @@ const HISTORY_KINDS: [&str; 2] = ["ControllerRevision ", "ReplicaSet "];
 pub(super) struct StepComparison<'a> {
     pub(super) reference: &'a Reference,
     pub(super) samples: &'a [Arc<StepRecord>],
+    pub(super) variation: &'a BTreeMap<String, Variation>,
     pub(super) step: usize,
     pub(super) actual: &'a StepRecord,
     pub(super) fault: Option<&'a PlannedFault>,
 }
 
-fn objects_at<'a>(groups: &'a ObjectsByKey, key: &str) -> &'a [&'a CapturedObject] {
-    groups.get(key).map_or(&[], Vec::as_slice)
-}
-
-fn difference(check: Check, object: &str, field: Option<&str>) -> Difference {
+pub(super) fn difference(check: Check, object: &str, field: Option<&str>) -> Difference {
     let (object, field) = (object.to_owned(), field.map(str::to_owned));
     Difference { check, object, field, expected: None, actual: None, minor: None }
 }
 
 impl StepComparison<'_> {
     pub(super) fn differences(&self) -> Vec<Difference> {
-        let variation = &self.reference.variation;
-        let actual = variation.group(&self.actual.state);
-        let samples: Vec<_> = self.samples.iter().map(|it| variation.group(&it.state)).collect();
+        let names = &self.reference.names;
+        let actual = names.group(&self.actual.state);
+        let samples: Vec<_> = self.samples.iter().map(|it| names.group(&it.state)).collect();
         let keys: BTreeSet<&str> = actual.keys().chain(samples[0].keys()).copied().collect();
         let mut differences = Vec::new();
         for key in keys {
@@ -75,22 +75,32 @@ impl StepComparison<'_> {
         actual: &[&CapturedObject],
     ) -> Vec<Difference> {
         let Some(expected) = samples.iter().find(|it| it.len() == actual.len()) else {
-            return vec![self.describe_count(key, samples[0], actual)];
+            let is_new = !self.is_inherited(|record| self.objects_in(record, key).count());
+            return is_new
+                .then(|| self.describe_count(key, samples[0], actual))
+                .into_iter()
+                .collect();
         };
-        if are_untouched(expected, actual) {
+        if expected.iter().chain(actual).all(|it| it.is_untouched) {
             return Vec::new();
         }
         let is_derived = expected.iter().chain(actual).all(|it| it.is_derived());
         let [expected_step, actual_step] =
             [expected, actual].map(|it| it.iter().map(|it| it.creation_step).max());
-        let [expected, masked] =
-            [expected, actual].map(|it| self.reference.variation.masked_fields(key, it));
+        let no_variation = Variation::default();
+        let variation = self.variation.get(key).unwrap_or(&no_variation);
+        let [expected, masked] = [expected, actual].map(|it| variation.mask(it));
         let mut differences = Vec::new();
         for (expected, actual) in expected.iter().zip(&masked).filter(|(a, b)| a != b) {
             let paths: BTreeSet<&String> = expected.keys().chain(actual.keys()).collect();
             let paths =
                 paths.into_iter().filter(|it| *it != CREATION_FIELD || !self.has_missed_step());
             for path in paths.filter(|path| expected.get(*path) != actual.get(*path)) {
+                if self.is_inherited(|record| self.values_in(record, key, path))
+                    && !path.ends_with(RANDOM_KEYS)
+                {
+                    continue;
+                }
                 let is_recreated = path == CREATION_FIELD && actual_step > expected_step;
                 differences.push(Difference {
                     expected: expected.get(path).cloned(),
@@ -105,9 +115,39 @@ impl StepComparison<'_> {
             }
         }
         if !is_derived && !self.has_other_history() {
-            differences.extend(self.find_replaced_random_values(key));
+            differences.extend(
+                variation.random_fields().filter_map(|it| self.compare_random_value(key, it)),
+            );
         }
         differences
+    }
+
+    fn objects_in<'a>(
+        &'a self,
+        record: &'a StepRecord,
+        key: &'a str,
+    ) -> impl Iterator<Item = &'a CapturedObject> {
+        record.state.objects.iter().filter(move |it| self.reference.names.mask_key(&it.key) == key)
+    }
+
+    fn values_in<'a>(
+        &'a self,
+        record: &'a StepRecord,
+        key: &'a str,
+        path: &str,
+    ) -> Vec<Option<&'a String>> {
+        sorted_values(self.objects_in(record, key).map(CapturedObject::fields), path)
+    }
+
+    /// Whether the step has changed a property neither in the trial nor in any sample. If it differs, it did so before
+    /// the fault.
+    fn is_inherited<'a, T: PartialEq>(&'a self, property: impl Fn(&'a StepRecord) -> T) -> bool {
+        let is_unchanged = |record: &'a StepRecord, steps: usize| {
+            let earlier = successors(Some(record), |it| it.previous.as_deref()).nth(steps);
+            earlier.is_some_and(|it| property(it) == property(record))
+        };
+        let steps = 1 + usize::from(self.has_missed_step());
+        is_unchanged(self.actual, 1) && self.samples.iter().all(|it| is_unchanged(it, steps))
     }
 
     fn describe_count(
@@ -138,7 +178,7 @@ impl StepComparison<'_> {
     /// A deletion leaves no field manager behind.
     fn has_controller_deleted(&self, key: &str) -> bool {
         let mut deleted = self.samples[0].log.deleted.iter().chain(&self.actual.log.deleted);
-        deleted.any(|it| self.reference.variation.mask_key(it) == key)
+        deleted.any(|it| self.reference.names.mask_key(it) == key)
     }
 
     fn excuse_field(
@@ -166,25 +206,34 @@ impl StepComparison<'_> {
         }
     }
 
-    /// Finds a random value, such as a password, that the trial has replaced in a step in which no sample has.
-    fn find_replaced_random_values(&self, key: &str) -> impl Iterator<Item = Difference> {
-        let variation = &self.reference.variation;
-        let value = move |record: &StepRecord, path: &str| {
-            let mut objects = record.state.objects.iter().filter(|it| it.key == key);
-            objects.next().filter(|_| objects.next().is_none())?.fields().get(path).cloned()
+    /// A random value, such as a password, has to change in the same steps as in the samples.
+    fn compare_random_value(&self, key: &str, path: &str) -> Option<Difference> {
+        let is_replaced = |record: &StepRecord| {
+            let (before, now) = (record.previous.as_deref()?, record);
+            match [before, now]
+                .map(|it| self.values_in(it, key, path))
+                .each_ref()
+                .map(Vec::as_slice)
+            {
+                [[Some(before)], [Some(now)]] => Some(before != now),
+                _ => None,
+            }
         };
-        let is_replaced = move |record: &StepRecord, path: &str| {
-            Some(value(record.previous.as_deref()?, path)? != value(record, path)?)
+        let actual = is_replaced(self.actual).filter(|_| path != CREATION_FIELD)?;
+        // A status may record each reconcile.
+        let differs = !(actual && path.starts_with("/status/"))
+            && self.samples.iter().all(|it| is_replaced(it) == Some(!actual));
+        let show = |is_replaced| {
+            let text = if is_replaced {
+                "<a new random value>"
+            } else {
+                "<the random value from the step before>"
+            };
+            Some(text.to_owned())
         };
-        let replaced = variation.random_values(key).filter(move |path| {
-            !path.starts_with("/status/")
-                && *path != CREATION_FIELD
-                && is_replaced(self.actual, path) == Some(true)
-                && self.samples.iter().all(|it| is_replaced(it, path) == Some(false))
-        });
-        replaced.map(move |path| Difference {
-            expected: Some("<the random value from the step before>".to_owned()),
-            actual: Some("<a new random value>".to_owned()),
+        differs.then(|| Difference {
+            expected: show(!actual),
+            actual: show(actual),
             ..difference(Check::State, key, Some(path))
         })
     }
@@ -192,7 +241,7 @@ impl StepComparison<'_> {
     fn masked_churn<'a>(&'a self, record: &'a StepRecord) -> BTreeMap<&'a str, CreateDeleteCounts> {
         let mut churn = BTreeMap::<_, CreateDeleteCounts>::new();
         for (key, counts) in &record.churn {
-            let sum = churn.entry(self.reference.variation.mask_key(key)).or_default();
+            let sum = churn.entry(self.reference.names.mask_key(key)).or_default();
             (sum.created, sum.deleted) =
                 (sum.created + counts.created, sum.deleted + counts.deleted);
         }
@@ -226,24 +275,6 @@ impl StepComparison<'_> {
             })
         };
         self.masked_churn(self.actual).into_iter().filter_map(compare).collect()
-    }
-
-    /// Finds the commands that every sample has run and the trial has not, and those that no sample knows.
-    fn compare_commands(&self) -> Vec<Difference> {
-        let (first, actual) = (&self.samples[0].log.commands, &self.actual.log.commands);
-        let all_have = |it: &&String| self.samples.iter().all(|run| run.log.commands.contains(*it));
-        let missing = first.difference(actual).filter(all_have).map(|it| (it, false));
-        // A random argument would make every command new.
-        let are_stable = self.samples.iter().all(|it| it.log.commands == *first);
-        let earlier = self.reference.samples.range(..=self.step).flat_map(|(_, samples)| samples);
-        let known: BTreeSet<&String> = earlier.flat_map(|it| &it.log.commands).collect();
-        let new = actual.iter().filter(|it| are_stable && !known.contains(it)).map(|it| (it, true));
-        let describe = |(command, is_new): (&String, bool)| Difference {
-            expected: (!is_new).then(|| "run".to_owned()),
-            actual: is_new.then(|| "run".to_owned()),
-            ..difference(Check::Commands, &format!("exec {command}"), None)
-        };
-        missing.chain(new).map(describe).collect()
     }
 }
 

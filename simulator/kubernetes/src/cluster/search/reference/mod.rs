@@ -1,32 +1,51 @@
 //! The steps of runs without a fault, with which the steps of other trials are compared.
 
+mod commands;
 mod compare;
+mod names;
 mod variation;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, OnceLock},
+};
 
-use self::{compare::StepComparison, variation::Variation};
-use super::{difference::Difference, fault::PlannedFault, record::StepRecord};
+use self::{
+    compare::StepComparison,
+    names::{ObjectsByKey, RandomNames},
+    variation::Variation,
+};
+use super::{
+    difference::Difference, fault::PlannedFault, record::StepRecord, snapshot::CapturedObject,
+};
 
-/// What a controller does without a fault, and what varies even then.
-#[derive(Clone, Default)]
+/// The results of each step without a fault.
+#[derive(Default)]
 pub struct Reference {
-    samples: BTreeMap<usize, Vec<Arc<StepRecord>>>,
-    variation: Variation,
+    steps: BTreeMap<usize, StepSamples>,
+    names: RandomNames,
+}
+
+#[derive(Default)]
+struct StepSamples {
+    records: Vec<Arc<StepRecord>>,
+    /// By the key of the objects. It depends on the random names of all steps.
+    variation: OnceLock<BTreeMap<String, Variation>>,
 }
 
 impl Reference {
-    /// Adds a step of a run that had no fault up to there. Whatever differs from the earlier samples counts as random.
+    /// Adds a step of a run that had no fault up to there. Its values are allowed after that step from now on.
     pub fn learn(&mut self, step: usize, record: &Arc<StepRecord>) {
-        let samples = self.samples.entry(step).or_default();
-        if let Some(first) = samples.first() {
-            self.variation.learn(&first.state, &record.state);
+        let records = &mut self.steps.entry(step).or_default().records;
+        if let Some(first) = records.first() {
+            self.names.learn(&first.state, &record.state);
         }
-        samples.push(Arc::clone(record));
+        records.push(Arc::clone(record));
+        self.steps.values_mut().for_each(|it| it.variation = OnceLock::new());
     }
 
     pub(super) fn has_step(&self, step: usize) -> bool {
-        self.samples.contains_key(&step)
+        self.steps.contains_key(&step)
     }
 
     /// Compares a step of the trial that had `fault`. A step without a sample has no differences.
@@ -37,14 +56,42 @@ impl Reference {
         actual: &StepRecord,
         fault: Option<&PlannedFault>,
     ) -> Vec<Difference> {
-        let Some(samples) = self.samples.get(&step) else { return Vec::new() };
+        let Some(samples) = self.steps.get(&step) else { return Vec::new() };
         let fault = fault.filter(|it| it.last_step() <= step);
-        StepComparison { reference: self, samples, step, actual, fault }.differences()
+        let (variation, samples) = (self.variation_of(samples), &samples.records);
+        StepComparison { reference: self, samples, variation, step, actual, fault }.differences()
     }
 
-    /// Returns the names and fields that vary without a fault, and are therefore not compared.
+    /// Whether the step has only minor differences.
+    #[must_use]
+    pub fn allows(&self, step: usize, actual: &StepRecord, fault: Option<&PlannedFault>) -> bool {
+        self.compare(step, actual, fault).iter().all(|it| it.minor.is_some())
+    }
+
+    /// Returns the names and fields that vary without a fault.
     #[must_use]
     pub fn varying_fields(&self) -> Vec<String> {
-        self.variation.describe()
+        let variations = self.steps.values().flat_map(|it| self.variation_of(it));
+        let fields = variations
+            .flat_map(|(key, it)| it.varying_paths().map(move |path| format!("{key} {path}")));
+        self.names.patterns.iter().cloned().chain(fields.collect::<BTreeSet<_>>()).collect()
     }
+
+    fn variation_of<'a>(&self, samples: &'a StepSamples) -> &'a BTreeMap<String, Variation> {
+        samples.variation.get_or_init(|| {
+            let groups: Vec<_> =
+                samples.records.iter().map(|it| self.names.group(&it.state)).collect();
+            let keys: BTreeSet<&str> = groups.iter().flat_map(BTreeMap::keys).copied().collect();
+            let learn = |key: &str| {
+                let objects: Vec<_> = groups.iter().map(|it| objects_at(it, key)).collect();
+                let is_written = objects.concat().iter().any(|it| !it.is_untouched);
+                is_written.then(|| (key.to_owned(), Variation::learn(&objects)))
+            };
+            keys.into_iter().filter_map(learn).collect()
+        })
+    }
+}
+
+fn objects_at<'a>(groups: &'a ObjectsByKey, key: &str) -> &'a [&'a CapturedObject] {
+    groups.get(key).map_or(&[], Vec::as_slice)
 }

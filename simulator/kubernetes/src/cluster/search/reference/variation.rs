@@ -1,168 +1,183 @@
-//! Learns which names and fields differ between runs without a fault, and masks them.
+//! Learns which values a field can have after one step without a fault, and masks only those.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::search::{
-    normalize::{Fields, is_at_or_below},
-    snapshot::{CapturedObject, Snapshot},
-};
+use crate::cluster::search::{normalize::Fields, snapshot::CapturedObject};
 
-const WORD_SEPARATORS: [char; 4] = [' ', '/', '-', '.'];
-const RANDOM_WORD: &str = "*";
 const RANDOM_VALUE: &str = "<varies>";
+/// Stands for all random keys of a map. Its value is their number.
+pub(super) const RANDOM_KEYS: &str = "*";
+/// A random text has shorter words by chance.
+const MIN_WORD_LENGTH: usize = 3;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mask {
-    /// The field exists in every run, with a random value.
-    Value,
-    /// The field and those below it may even be absent.
-    Subtree,
-}
-
-#[derive(Clone, Default)]
+/// The ways in which the objects that share a key differ between the samples of one step.
+#[derive(Default)]
 pub(super) struct Variation {
-    /// Keys of objects in which some words are [`RANDOM_WORD`], such as a hash.
-    key_patterns: BTreeSet<String>,
-    /// The keys that two runs have had. No pattern covers them.
-    stable_keys: BTreeSet<String>,
-    masks: BTreeMap<String, BTreeMap<String, Mask>>,
+    /// The maps that have random keys, each with its other keys.
+    stable_keys: BTreeMap<String, BTreeSet<String>>,
+    fields: BTreeMap<String, AllowedValues>,
 }
 
-pub(super) type ObjectsByKey<'a> = BTreeMap<&'a str, Vec<&'a CapturedObject>>;
+struct AllowedValues {
+    /// `None` stands for an absent field.
+    seen: BTreeSet<Option<String>>,
+    /// For a random field, the words that all its values have. A new value with these words is allowed too.
+    stable_words: Option<BTreeSet<String>>,
+}
 
 impl Variation {
-    pub(super) fn learn(&mut self, first: &Snapshot, other: &Snapshot) {
-        let [keys, other_keys] =
-            [first, other].map(|it| it.objects.iter().map(|it| &it.key).collect::<BTreeSet<_>>());
-        self.stable_keys.extend(keys.intersection(&other_keys).map(|it| (*it).clone()));
-        let patterns = find_key_patterns(&self.group(first), &self.group(other));
-        self.key_patterns.extend(patterns);
-        let (mut learned, others) = (Vec::new(), self.group(other));
-        for (key, objects) in self.group(first) {
-            let Some(others) = others.get(key).filter(|it| !are_untouched(&objects, it)) else {
-                continue;
-            };
-            let [one, other] = [&objects, others].map(|it| self.masked_fields(key, it));
-            if one.len() == other.len() {
-                let masks = one.iter().zip(&other).flat_map(|(one, other)| find_masks(one, other));
-                learned.extend(masks.map(|mask| (key.to_owned(), mask)));
-            }
-        }
-        for (key, (path, mask)) in learned {
-            self.masks.entry(key).or_default().insert(path, mask);
-        }
-    }
-
-    /// Returns the pattern that `key` matches, or else the key.
-    pub(super) fn mask_key<'a>(&'a self, key: &'a str) -> &'a str {
-        let matches = |pattern: &&String| {
-            words(pattern).count() == words(key).count()
-                && words(pattern).zip(words(key)).all(|(own, it)| own == it || own == RANDOM_WORD)
+    /// `samples` has the objects of each sample.
+    pub(super) fn learn(samples: &[&[&CapturedObject]]) -> Self {
+        let samples: Vec<_> = samples.iter().copied().filter(|it| !it.is_empty()).collect();
+        let equals_first = |objects: &&[&CapturedObject]| {
+            objects.iter().map(|it| it.fields()).eq(samples[0].iter().map(|it| it.fields()))
         };
-        let pattern =
-            self.key_patterns.iter().find(matches).filter(|_| !self.stable_keys.contains(key));
-        pattern.map_or(key, String::as_str)
-    }
-
-    pub(super) fn group<'a>(&'a self, snapshot: &'a Snapshot) -> ObjectsByKey<'a> {
-        let mut groups = ObjectsByKey::new();
-        for object in &snapshot.objects {
-            groups.entry(self.mask_key(&object.key)).or_default().push(object);
+        if samples.iter().all(equals_first) {
+            return Self::default();
         }
-        groups
+        let mut variation = Self { stable_keys: find_random_maps(&samples), ..Self::default() };
+        // Nothing but random keys is masked yet.
+        let samples: Vec<Vec<Fields>> = samples.iter().map(|it| variation.mask(it)).collect();
+        let paths: BTreeSet<&String> = samples.iter().flatten().flat_map(Fields::keys).collect();
+        for path in paths {
+            let values: Vec<_> = samples.iter().map(|it| sorted_values(it, path)).collect();
+            variation.fields.extend(AllowedValues::learn(&values).map(|it| (path.clone(), it)));
+        }
+        variation
     }
 
-    /// Returns the fields of the objects that share `key`, in an order that does not depend on random values.
-    pub(super) fn masked_fields(&self, key: &str, objects: &[&CapturedObject]) -> Vec<Fields> {
-        let mask_object = |object: &&CapturedObject| {
-            let mut fields = object.fields().clone();
-            for (masked, mask) in self.masks.get(key).into_iter().flatten() {
-                match mask {
-                    Mask::Subtree => fields.retain(|path, _| !is_at_or_below(path, masked)),
-                    Mask::Value => {
-                        fields.get_mut(masked).into_iter().for_each(|it| *it = RANDOM_VALUE.into());
-                    }
-                }
-            }
-            fields
-        };
-        let mut all: Vec<Fields> = objects.iter().map(mask_object).collect();
+    /// Returns the fields of `objects` with one text for all allowed values, in an order that does not depend on them.
+    pub(super) fn mask(&self, objects: &[&CapturedObject]) -> Vec<Fields> {
+        let mut all: Vec<Fields> = objects.iter().map(|it| self.mask_fields(it.fields())).collect();
         all.sort();
         all
     }
 
-    pub(super) fn random_values(&self, key: &str) -> impl Iterator<Item = &String> {
-        let masks = self.masks.get(key).into_iter().flatten();
-        masks.filter(|(_, mask)| **mask == Mask::Value).map(|(path, _)| path)
+    fn mask_fields(&self, fields: &Fields) -> Fields {
+        let mut fields = fields.clone();
+        for (map, stable) in &self.stable_keys {
+            let is_random = |path: &str| key_in(map, path).is_some_and(|it| !stable.contains(it));
+            let random: Fields = fields.extract_if(.., |path, _| is_random(path)).collect();
+            let keys: BTreeSet<&str> = random.keys().filter_map(|it| key_in(map, it)).collect();
+            fields.insert(format!("{map}/{RANDOM_KEYS}"), keys.len().to_string());
+        }
+        for (path, allowed) in &self.fields {
+            if allowed.contains(fields.get(path)) {
+                fields.insert(path.clone(), allowed.describe());
+            }
+        }
+        fields
     }
 
-    pub(super) fn describe(&self) -> Vec<String> {
-        let fields = self
-            .masks
-            .iter()
-            .flat_map(|(key, masks)| masks.keys().map(move |path| format!("{key} {path}")));
-        self.key_patterns.iter().cloned().chain(fields).collect()
+    pub(super) fn random_fields(&self) -> impl Iterator<Item = &String> {
+        self.fields.iter().filter(|(_, it)| it.stable_words.is_some()).map(|(path, _)| path)
+    }
+
+    pub(super) fn varying_paths(&self) -> impl Iterator<Item = String> {
+        let maps = self.stable_keys.keys().map(|map| format!("{map}/{RANDOM_KEYS}"));
+        maps.chain(self.fields.keys().cloned())
     }
 }
 
-pub(super) fn are_untouched(some: &[&CapturedObject], others: &[&CapturedObject]) -> bool {
-    some.iter().chain(others).all(|it| it.is_untouched)
-}
+impl AllowedValues {
+    /// `samples` has the field's values in each sample. Returns `None` if they agree.
+    fn learn(samples: &[Vec<Option<&String>>]) -> Option<Self> {
+        let seen: BTreeSet<Option<&String>> = samples.iter().flatten().copied().collect();
+        if seen.len() == 1 || samples.iter().all(|it| *it == samples[0]) {
+            return None;
+        }
+        let values: Vec<&String> = seen.iter().flatten().copied().collect();
+        let (objects, all) = (samples.iter().map(Vec::len).max()?, samples.concat().len());
+        // A race usually has two outcomes, whereas a random value is new in every sample.
+        let is_random = values.len() >= all.min(objects + 2);
+        let stable_words = values.iter().map(|it| words(it)).reduce(|all, more| &all & &more);
+        Some(Self {
+            seen: seen.into_iter().map(Option::<&String>::cloned).collect(),
+            stable_words: stable_words.filter(|_| is_random),
+        })
+    }
 
-fn words(key: &str) -> impl Iterator<Item = &str> {
-    key.split(WORD_SEPARATORS)
-}
-
-/// Pairs each key that only `one` has with the most similar key that only `other` has.
-fn find_key_patterns(one: &ObjectsByKey, other: &ObjectsByKey) -> Vec<String> {
-    let unmatched: Vec<&str> = other.keys().copied().filter(|it| !one.contains_key(it)).collect();
-    let find_pattern = |key: &&str| {
-        let is_alike = |it: &&&str| {
-            words(it).next() == words(key).next() && words(it).count() == words(key).count()
+    fn contains(&self, value: Option<&String>) -> bool {
+        let is_random = |(value, stable): (&String, &BTreeSet<String>)| {
+            value != "\"\"" && stable.is_subset(&words(value))
         };
-        let differing = |it: &&&str| words(it).zip(words(key)).filter(|(a, b)| a != b).count();
-        let closest = unmatched.iter().filter(is_alike).min_by_key(differing)?;
-        let parts =
-            key.split_inclusive(WORD_SEPARATORS).zip(words(closest)).map(|(part, other)| {
-                let word = part.trim_end_matches(WORD_SEPARATORS);
-                [if word == other { word } else { RANDOM_WORD }, &part[word.len()..]].concat()
-            });
-        Some(parts.collect())
-    };
-    one.keys().filter(|key| !other.contains_key(*key)).filter_map(find_pattern).collect()
+        self.seen.contains(&value.cloned())
+            || value.zip(self.stable_words.as_ref()).is_some_and(is_random)
+    }
+
+    fn describe(&self) -> String {
+        let Some(words) = &self.stable_words else {
+            let values = self.seen.iter().map(|it| it.as_deref().unwrap_or("<absent>"));
+            return values.collect::<Vec<_>>().join(" or ");
+        };
+        words.iter().fold(RANDOM_VALUE.to_owned(), |text, word| text + " " + word)
+    }
 }
 
-fn find_masks(one: &Fields, other: &Fields) -> Vec<(String, Mask)> {
-    let differing =
-        one.iter().filter(|(path, value)| other.get(*path).is_some_and(|it| it != *value));
-    let mut masks: Vec<_> = differing.map(|(path, _)| (path.clone(), Mask::Value)).collect();
-    let [only_one, only_other] =
-        [(one, other), (other, one)].map(|(it, rest)| extra_fields(it, rest));
-    for (extra, opposite) in [(&only_one, &only_other), (&only_other, &only_one)] {
-        for path in extra {
-            // If both runs have a field of their own in one map, its keys are random.
-            let has_random_keys = opposite.iter().any(|it| parent(it) == parent(path));
-            let masked = if has_random_keys { parent(path) } else { path };
-            masks.push((masked.to_owned(), Mask::Subtree));
+/// Returns the values of one field in all `objects`.
+pub(super) fn sorted_values<'a>(
+    objects: impl IntoIterator<Item = &'a Fields>,
+    path: &str,
+) -> Vec<Option<&'a String>> {
+    let mut values: Vec<_> = objects.into_iter().map(|it| it.get(path)).collect();
+    values.sort();
+    values
+}
+
+/// Returns the words of a JSON text, except for numbers, which may be part of a time.
+fn words(json: &str) -> BTreeSet<String> {
+    let text: String = serde_json::from_str(json).unwrap_or_default();
+    let is_word = |it: &&str| it.len() >= MIN_WORD_LENGTH && it.starts_with(char::is_alphabetic);
+    text.split(|it: char| !it.is_alphanumeric()).filter(is_word).map(str::to_owned).collect()
+}
+
+/// Returns the key of `map` that `path` is at or below.
+fn key_in<'a>(map: &str, path: &'a str) -> Option<&'a str> {
+    path.strip_prefix(map)?.strip_prefix('/')?.split('/').next()
+}
+
+/// Finds the maps in which most samples have a key of their own. Returns each with the keys that samples share.
+fn find_random_maps(samples: &[&[&CapturedObject]]) -> BTreeMap<String, BTreeSet<String>> {
+    let mut owners = BTreeMap::<&str, BTreeMap<&str, BTreeSet<usize>>>::new();
+    for (index, objects) in samples.iter().enumerate() {
+        for path in objects.iter().flat_map(|it| it.fields().keys()) {
+            for (end, _) in path.match_indices('/').skip(1) {
+                let (map, key) = (&path[..end], key_in(&path[..end], path).unwrap_or_default());
+                owners.entry(map).or_default().entry(key).or_default().insert(index);
+            }
         }
     }
-    masks
+    let random_maps = owners.into_iter().filter_map(|(map, keys)| {
+        let (own, shared): (Vec<_>, Vec<_>) = keys.into_iter().partition(|it| it.1.len() == 1);
+        let with_own_key: BTreeSet<usize> = own.into_iter().flat_map(|it| it.1).collect();
+        let shared = shared.into_iter().map(|it| it.0.to_owned());
+        (with_own_key.len() * 2 > samples.len()).then(|| (map.to_owned(), shared.collect()))
+    });
+    random_maps.collect()
 }
 
-fn parent(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(parent, _)| parent)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Returns the topmost paths that `fields` has and `other` lacks.
-fn extra_fields<'a>(fields: &'a Fields, other: &Fields) -> BTreeSet<&'a str> {
-    let is_absent = |path: &&str| {
-        let below = format!("{path}/");
-        !other.contains_key(*path)
-            && !other.range(below.clone()..).next().is_some_and(|it| it.0.starts_with(&below))
-    };
-    let topmost = |path: &'a String| {
-        let ancestors = path.match_indices('/').skip(1).map(|(end, _)| &path[..end]);
-        ancestors.chain([path.as_str()]).find(is_absent).unwrap_or(path)
-    };
-    fields.keys().filter(|path| !other.contains_key(*path)).map(topmost).collect()
+    /// Returns those of `candidates` that the `samples` of one object's field allow. `-` is an absent field.
+    fn allowed<'a>(samples: &[&str], candidates: &[&'a str]) -> Vec<&'a str> {
+        let json = |text: &&str| (*text != "-").then(|| format!("{text:?}"));
+        let values: Vec<_> = samples.iter().map(json).collect();
+        let values: Vec<_> = values.iter().map(|it| vec![it.as_ref()]).collect();
+        let allowed = AllowedValues::learn(&values).unwrap();
+        candidates.iter().copied().filter(|it| allowed.contains(json(it).as_ref())).collect()
+    }
+
+    #[test]
+    fn a_race_allows_only_its_outcomes() {
+        let candidates = ["Ready", "Waiting", "Failed", "-"];
+        assert_eq!(allowed(&["Ready", "Waiting", "Ready"], &candidates), ["Ready", "Waiting"]);
+        assert_eq!(allowed(&["Ready", "-", "Ready"], &candidates), ["Ready", "-"]);
+    }
+
+    #[test]
+    fn a_random_value_may_be_neither_empty_nor_absent() {
+        assert_eq!(allowed(&["x1", "y2", "z3"], &["w4", "", "-"]), ["w4"]);
+    }
 }
