@@ -147,9 +147,13 @@ fn describe_failure(failure: &RunFailure) -> Symptom {
 
 fn describe_differences(mut differences: Vec<Difference>) -> Option<Symptom> {
     differences.retain(|it| it.minor.is_none());
-    let check = differences.iter().map(|it| it.check).min()?;
+    // A status usually only reflects another difference, so that one names the finding.
+    let rank = |it: &Difference| {
+        (it.field.as_ref().is_some_and(|path| path.starts_with("/status/")), it.check)
+    };
+    let first @ (_, check) = differences.iter().map(rank).min()?;
     let mut objects: Vec<String> =
-        differences.iter().filter(|it| it.check == check).map(|it| it.object.clone()).collect();
+        differences.iter().filter(|it| rank(it) == first).map(|it| it.object.clone()).collect();
     objects.dedup();
     let objects = name_some(&objects)?;
     let (kind, summary) = match check {
@@ -187,4 +191,22 @@ fn name_some(names: &[String]) -> Option<String> {
         [first, second] => format!("{first} and {second}"),
         [first, rest @ ..] => format!("{first} and {} more", rest.len()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_does_not_name_a_finding_that_has_a_recreation() {
+        let difference = |check, object: &str, field: &str| {
+            let (object, field) = (object.to_owned(), Some(field.to_owned()));
+            Difference { check, object, field, expected: None, actual: None, minor: None }
+        };
+        let status = difference(Check::State, "Website default/blog", "/status/ready");
+        let churn = difference(Check::Churn, "Secret default/blog", "creations and deletions");
+        let symptom = describe_differences(vec![status, churn]).unwrap();
+        assert_eq!(symptom.kind, FindingKind::Recreation);
+        assert!(symptom.summary.ends_with("recreation of Secret default/blog"));
+    }
 }
