@@ -76,6 +76,9 @@ class Reconciler:
         if self.bug == "late-rollback" and self.api.errors and time.time() > self.api.errors[0] + 100:
             self.api.errors.clear()
             self.api.call("DELETE", f"{CORE}/secrets/{self.name}")
+        if self.bug == "removes-label" and self.api.errors:
+            own_pod = f"/api/v1/namespaces/system/pods/{socket.gethostname()}"
+            self.api.call("PATCH", own_pod, {"metadata": {"labels": {"tier": None}}})
         if self.bug == "needs-database":
             dial(("database.test", 5432))
         self.keep_secret()

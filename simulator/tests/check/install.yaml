@@ -47,7 +47,7 @@ metadata: {name: websites, namespace: system}
 spec:
   selector: {matchLabels: {app: websites}}
   template:
-    metadata: {labels: {app: websites}}
+    metadata: {labels: {app: websites, tier: system}}
     spec:
       serviceAccountName: websites
       containers:

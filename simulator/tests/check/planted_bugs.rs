@@ -178,6 +178,12 @@ fn a_variable_must_stay_before_the_one_that_refers_to_it() {
 }
 
 #[test]
+fn a_removal_counts_in_an_object_that_only_kubernetes_manages() {
+    let fault = "step 1: 500 for create secrets";
+    assert_found(Python, "removes-label", fault, ("state", "/metadata/labels/tier"));
+}
+
+#[test]
 fn a_timer_that_a_fault_has_started_gets_the_whole_quiet_period() {
     let options = ["--quiet-period", "2m", "--fault", "step 2: 500 for patch configmaps"];
     let Some(outcome) = check(Python, "late-rollback", &options) else { return };

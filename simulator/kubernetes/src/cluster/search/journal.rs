@@ -110,6 +110,10 @@ impl Journal {
         !has_sent_request || holds_lease != has_ever_held_lease
     }
 
+    pub(super) fn has_written(&self, uid: &str) -> bool {
+        self.last_write_by_uid.contains_key(uid)
+    }
+
     /// Records a request with the `changes` that it made. Returns whether it counts as a write.
     pub(super) fn record_request(
         &mut self,

@@ -99,6 +99,7 @@ impl Observer {
             first_revision: self.first_revision,
             generated_names: &self.generated_names,
             creation_steps: &self.creation_steps,
+            journal,
             ignored,
         };
         let state = Snapshot::capture(api, &context);

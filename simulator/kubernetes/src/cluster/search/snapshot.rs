@@ -7,7 +7,10 @@ use std::{
 
 use serde_json::Value;
 
-use super::normalize::{Fields, GeneratedNames, is_compared, normalize_object, object_key};
+use super::{
+    journal::Journal,
+    normalize::{Fields, GeneratedNames, is_compared, normalize_object, object_key},
+};
 use crate::{api::ApiServer, object::Meta, schema::TypeSchema};
 
 /// The field managers of the simulated Kubernetes itself.
@@ -22,6 +25,7 @@ pub(super) struct SnapshotContext<'a> {
     pub(super) first_revision: u64,
     pub(super) generated_names: &'a BTreeSet<String>,
     pub(super) creation_steps: &'a BTreeMap<String, usize>,
+    pub(super) journal: &'a Journal,
     /// The kind and path of each field to leave out. An empty path stands for the whole object.
     pub(super) ignored: &'a Arc<[(String, String)]>,
 }
@@ -46,6 +50,8 @@ pub(super) struct CapturedObject {
     pub(super) is_untouched: bool,
     /// The step that created it, or `None` if it is older than the controller.
     pub(super) creation_step: Option<usize>,
+    /// Field managers do not show a deletion, or the removal of a field.
+    has_controller_written: bool,
     schema: TypeSchema,
     names: Arc<GeneratedNames>,
     ignored: Arc<[(String, String)]>,
@@ -67,6 +73,7 @@ impl Snapshot {
                     key: names.mask(&object_key(&object)),
                     is_untouched: revision <= context.first_revision,
                     creation_step: context.creation_steps.get(object.uid()).copied(),
+                    has_controller_written: context.journal.has_written(object.uid()),
                     object,
                     schema: api.type_schema(&resource),
                     names: Arc::clone(&names),
@@ -84,7 +91,8 @@ impl CapturedObject {
     /// Whether only Kubernetes has written the object, as with the pods of a Deployment.
     pub(super) fn is_derived(&self) -> bool {
         let managers = self.object.items("/metadata/managedFields");
-        !managers.is_empty()
+        !self.has_controller_written
+            && !managers.is_empty()
             && managers.iter().all(|it| BUILT_IN_MANAGERS.contains(&it.text("/manager")))
     }
 
