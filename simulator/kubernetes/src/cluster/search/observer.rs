@@ -99,7 +99,7 @@ impl Observer {
             first_revision: self.first_revision,
             generated_names: &self.generated_names,
             creation_steps: &self.creation_steps,
-            journal,
+            has_written: &|uid| journal.has_written(uid),
             ignored,
         };
         let state = Snapshot::capture(api, &context);

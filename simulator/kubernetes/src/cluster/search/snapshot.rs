@@ -7,10 +7,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{
-    journal::Journal,
-    normalize::{Fields, GeneratedNames, is_compared, normalize_object, object_key},
-};
+use super::normalize::{Fields, GeneratedNames, is_compared, normalize_object, object_key};
 use crate::{api::ApiServer, object::Meta, schema::TypeSchema};
 
 /// The field managers of the simulated Kubernetes itself.
@@ -25,7 +22,8 @@ pub(super) struct SnapshotContext<'a> {
     pub(super) first_revision: u64,
     pub(super) generated_names: &'a BTreeSet<String>,
     pub(super) creation_steps: &'a BTreeMap<String, usize>,
-    pub(super) journal: &'a Journal,
+    /// Whether the controller has written the object with this UID.
+    pub(super) has_written: &'a dyn Fn(&str) -> bool,
     /// The kind and path of each field to leave out. An empty path stands for the whole object.
     pub(super) ignored: &'a Arc<[(String, String)]>,
 }
@@ -73,7 +71,7 @@ impl Snapshot {
                     key: names.mask(&object_key(&object)),
                     is_untouched: revision <= context.first_revision,
                     creation_step: context.creation_steps.get(object.uid()).copied(),
-                    has_controller_written: context.journal.has_written(object.uid()),
+                    has_controller_written: (context.has_written)(object.uid()),
                     object,
                     schema: api.type_schema(&resource),
                     names: Arc::clone(&names),
