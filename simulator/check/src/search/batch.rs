@@ -24,8 +24,8 @@ pub(super) struct BatchRunner<'a> {
 }
 
 impl<'a> BatchRunner<'a> {
-    pub(super) fn new(runner: &'a TrialRunner, jobs: usize, notes: Notes) -> Self {
-        Self { runner, jobs, trial_count: AtomicU64::new(0), notes: Mutex::new(notes) }
+    pub(super) fn new(runner: &'a TrialRunner, jobs: usize) -> Self {
+        Self { runner, jobs, trial_count: AtomicU64::new(0), notes: Mutex::default() }
     }
 
     /// Runs all steps without a fault, `count` times.

@@ -20,7 +20,7 @@ use crate::{
     error::CheckError,
     findings::{Alarm, find_alarm},
     options::{CheckOptions, NO_FAULT},
-    report::{Finding, Notes, Report, Undecided},
+    report::{Finding, Report, Undecided},
     trial::{TrialResult, TrialRunner},
 };
 
@@ -49,9 +49,7 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
     // A trial leaves its core idle while it waits for the program.
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = if runner.real_time_reason.is_some() { REAL_TIME_JOBS } else { cores + 1 };
-    let mut notes = Notes::default();
-    notes.skipped_objects.clone_from(&runner.installation.skipped);
-    let batches = BatchRunner::new(runner, options.jobs.map_or(jobs, usize::from), notes);
+    let batches = BatchRunner::new(runner, options.jobs.map_or(jobs, usize::from));
     let (reference, plain_alarms, plain_trial_count, trials_by_fault) = Default::default();
     let report = Report::new(options, runner);
     let mut search = Search {
@@ -67,6 +65,7 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
     let undecided = search.run()?;
     let Search { batches, mut report, reference, .. } = search;
     report.notes = batches.notes.into_inner();
+    report.notes.skipped_objects.clone_from(&runner.installation.skipped);
     report.notes.varying_fields = reference.varying_fields();
     (report.trials, report.seconds) =
         (batches.trial_count.load(Relaxed), began.elapsed().as_secs_f64());
@@ -206,7 +205,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns the alarms of all trials so far, judged by the current reference.
+    /// Compares all trials so far with the current reference, and groups their alarms.
     fn group_alarms(&self) -> Vec<AlarmGroup> {
         let with_fault = self.trials_by_fault.iter().flat_map(|(fault, results)| {
             let alarm = |it| find_alarm(it, Some(fault), &self.reference, &self.runner.steps);
@@ -236,6 +235,9 @@ impl Search<'_> {
                 |it: Alarm| it.fault.as_ref().map_or(it.step, PlannedFault::last_step);
             let steps: BTreeSet<usize> =
                 self.unconfirmed_alarms().into_iter().map(step_under_test).collect();
+            if steps.is_empty() {
+                break;
+            }
             let steps = Vec::from_iter(steps).repeat(TRIALS_PER_ROUND);
             self.learn_from(&self.batches.run_controls(&steps, &self.reference)?);
             let faults: BTreeSet<PlannedFault> =
