@@ -24,6 +24,7 @@ pub mod selector;
 mod timestamp;
 #[cfg(feature = "tls")]
 pub mod tls;
+mod variable_references;
 
 pub use cluster::{
     ApiRequest, ApiService, Behavior, Cluster, ClusterError, Fault, LoopbackServer, Requests,

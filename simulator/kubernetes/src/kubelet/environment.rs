@@ -17,6 +17,7 @@ use crate::{
         resource::{CONFIG_MAPS, SECRETS, SERVICES},
     },
     controllers::object::Meta,
+    variable_references::{TextPart, split_references},
 };
 
 /// Linux starts no program with a longer argument or variable.
@@ -132,36 +133,19 @@ pub(crate) fn expand_variables(
     variables: &BTreeMap<String, String>,
 ) -> Result<String, ContainerConfigError> {
     let mut expanded = String::with_capacity(text.len());
-    let mut rest = text;
-    // Without this, each `$(` after the last bracket would search the whole rest.
-    let unclosed_length = text.len() - text.rfind(')').unwrap_or(0);
-    while let Some(dollar) = rest.find('$') {
-        expanded.push_str(&rest[..dollar]);
-        rest = &rest[dollar + 1..];
-        if let Some(after) = rest.strip_prefix('$') {
-            expanded.push('$');
-            rest = after;
-        } else if rest.len() > unclosed_length
-            && let Some((name, after)) = split_variable_reference(rest)
-        {
-            match variables.get(name) {
+    for part in split_references(text) {
+        match part {
+            TextPart::Literal(text) => expanded.push_str(text),
+            TextPart::Reference(name) => match variables.get(name) {
                 Some(value) if expanded.len() + value.len() > MAX_STRING_BYTES => {
                     return Err(ContainerConfigError::TooLong);
                 }
                 Some(value) => expanded.push_str(value),
                 None => expanded.push_str(&format!("$({name})")),
-            }
-            rest = after;
-        } else {
-            expanded.push('$');
+            },
         }
     }
-    expanded.push_str(rest);
     Ok(expanded)
-}
-
-fn split_variable_reference(text: &str) -> Option<(&str, &str)> {
-    text.strip_prefix('(')?.split_once(')')
 }
 
 fn resolve_env_var(

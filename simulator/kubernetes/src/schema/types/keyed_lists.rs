@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use super::{MergeShape, TypeNode, TypeSchema};
-use crate::object::Meta;
+use crate::{
+    object::Meta,
+    variable_references::{TextPart, split_references},
+};
 
 impl TypeSchema {
     /// Turns each list with merge keys into a map, whose keys look like `name=web`, and sorts each set. Conditions
@@ -47,9 +50,11 @@ fn convert(value: Value, field: &str, node: Option<&TypeNode>) -> Value {
 fn mark_unresolved_references(variables: &mut [Value]) {
     let mut later = BTreeSet::new();
     for variable in variables.iter_mut().rev() {
-        let references = variable.text("/value").split("$(").skip(1);
-        let names = references.filter_map(|it| Some(it.split_once(')')?.0));
-        let unresolved: Vec<&str> = names.filter(|it| later.contains(*it)).collect();
+        let unresolved = split_references(variable.text("/value")).filter_map(|part| match part {
+            TextPart::Reference(name) if later.contains(name) => Some(name),
+            _ => None,
+        });
+        let unresolved: Vec<&str> = unresolved.collect();
         if !unresolved.is_empty() {
             variable["referencesToLaterVariables"] = unresolved.join(", ").into();
         }
@@ -82,4 +87,19 @@ fn items_by_key(items: impl Iterator<Item = Value>, keys: &[&str]) -> Map<String
         map.insert(name, item);
     }
     map
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_escaped_reference_does_not_depend_on_the_order() {
+        let mut variables =
+            [json!({"value": "$$(A) $(B)"}), json!({"name": "A"}), json!({"name": "B"})];
+        mark_unresolved_references(&mut variables);
+        assert_eq!(variables[0]["referencesToLaterVariables"], "B");
+    }
 }
