@@ -17,6 +17,7 @@ pub(crate) enum FindingKind {
     State,
     Recreation,
     Exec,
+    Race,
     NeverSettles,
     WriteLoop,
     Panic,
@@ -62,8 +63,35 @@ struct Symptom {
     details: Vec<String>,
 }
 
-/// Returns the trial's alarm, if it has one.
-pub(crate) fn find_alarm(
+/// Returns the alarms of a trial: the first race before its fault, and what went wrong in the end.
+pub(crate) fn find_alarms(
+    result: &TrialResult,
+    fault: Option<&PlannedFault>,
+    reference: &Reference,
+    steps: &Steps,
+) -> impl Iterator<Item = Alarm> + use<> {
+    find_race(result, fault, reference)
+        .into_iter()
+        .chain(find_failure(result, fault, reference, steps))
+}
+
+fn find_race(
+    result: &TrialResult,
+    fault: Option<&PlannedFault>,
+    reference: &Reference,
+) -> Option<Alarm> {
+    let mut plain_steps = result.record.steps.range(..result.record.first_disturbed_step(fault));
+    plain_steps.find_map(|(&step, record)| {
+        let Symptom { kind, subjects, summary, details } =
+            describe_differences(reference.find_races(step, record), None)?;
+        let subjects = subjects.into_iter().collect();
+        let cause = Cause { kind, subjects, cached_step: None };
+        let (requests, log) = (record.last_requests.clone(), result.log.lines_after(step));
+        Some(Alarm { cause, fault: None, step, summary, details, requests, log })
+    })
+}
+
+fn find_failure(
     result: &TrialResult,
     fault: Option<&PlannedFault>,
     reference: &Reference,
@@ -82,9 +110,10 @@ pub(crate) fn find_alarm(
             (steps.deletion_step(), symptom)
         }
         (None, Some((_, failure)), _) => (step, describe_failure(failure)),
-        (None, None, Some(planned)) if step >= planned.last_step() => {
-            (step, describe_differences(reference.compare(step, record.steps.get(&step)?, fault))?)
-        }
+        (None, None, Some(planned)) if step >= planned.last_step() => (
+            step,
+            describe_differences(reference.compare(step, record.steps.get(&step)?, fault), fault)?,
+        ),
         (None, None, _) => return None,
     };
     let Symptom { kind, subjects, summary, details } = symptom;
@@ -97,7 +126,7 @@ pub(crate) fn find_alarm(
         Some(deletion) => deletion.last_requests.clone(),
         None => record.last_requests.clone(),
     };
-    let log = result.log.last_lines.iter().cloned().collect();
+    let log = result.log.lines_after(step);
     Some(Alarm { cause, fault, step, summary, details, requests, log })
 }
 
@@ -145,7 +174,10 @@ fn describe_failure(failure: &RunFailure) -> Symptom {
     Symptom { kind, subjects, summary: summary.to_owned(), details }
 }
 
-fn describe_differences(mut differences: Vec<Difference>) -> Option<Symptom> {
+fn describe_differences(
+    mut differences: Vec<Difference>,
+    fault: Option<&PlannedFault>,
+) -> Option<Symptom> {
     differences.retain(|it| it.minor.is_none());
     // A status usually only reflects another difference, so that one names the finding.
     let rank = |it: &Difference| {
@@ -157,6 +189,9 @@ fn describe_differences(mut differences: Vec<Difference>) -> Option<Symptom> {
     objects.dedup();
     let objects = name_some(&objects)?;
     let (kind, summary) = match check {
+        _ if fault.is_none() => {
+            (FindingKind::Race, format!("runs without a fault differ in {objects}"))
+        }
         Check::State => (FindingKind::State, format!("the settled state differs in {objects}")),
         Check::Churn => (
             FindingKind::Recreation,
@@ -205,7 +240,9 @@ mod tests {
         };
         let status = difference(Check::State, "Website default/blog", "/status/ready");
         let churn = difference(Check::Churn, "Secret default/blog", "creations and deletions");
-        let symptom = describe_differences(vec![status, churn]).unwrap();
+        let symptom =
+            describe_differences(vec![status, churn], Some(&PlannedFault::Restart { step: 1 }))
+                .unwrap();
         assert_eq!(symptom.kind, FindingKind::Recreation);
         assert!(symptom.summary.ends_with("recreation of Secret default/blog"));
     }

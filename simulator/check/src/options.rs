@@ -56,7 +56,7 @@ pub struct CheckOptions {
 }
 
 impl CheckOptions {
-    /// Returns the shell command that repeats this check with only `fault`.
+    /// Returns the shell command that repeats this check with only the faults that match `fault`, or with all.
     pub(crate) fn command_to_repeat(&self, fault: Option<&str>) -> String {
         let mut options: Vec<(&str, String)> = Vec::new();
         options.extend(self.install.iter().map(|it| ("--install", it.display().to_string())));
@@ -70,7 +70,7 @@ impl CheckOptions {
         options.extend(
             self.quiet_period.map(|it| ("--quiet-period", format!("{}s", it.as_secs_f64()))),
         );
-        options.push(("--fault", fault.unwrap_or(NO_FAULT).to_owned()));
+        options.extend(fault.map(|it| ("--fault", it.to_owned())));
         let mut words = vec!["simulator", "check"];
         words.extend(options.iter().flat_map(|(name, value)| [name, value.as_str()]));
         words.extend(self.real_time.then_some("--real-time"));

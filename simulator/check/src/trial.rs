@@ -197,6 +197,7 @@ impl Subject for ProgramUnderTest<'_> {
         step: usize,
     ) -> LocalBoxFuture<'a, Result<(), StepError>> {
         self.monitor.begin_steps();
+        self.program.log.borrow_mut().end_step(step - 1);
         let patience = self.runner.rules.quiet_period.min(VIRTUAL_QUIET_PERIOD) + MIN_RETRY_PERIOD;
         self.runner.steps.apply(cluster, step, patience).boxed_local()
     }

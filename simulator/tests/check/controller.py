@@ -9,6 +9,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,19 @@ POLL_SECONDS = 3
 PASSWORD = secrets.token_hex()
 # The bugs that mark the ConfigMap as done before they write it.
 DONE_TOO_EARLY = ("done-too-early", "random-name", "random-at-first", "random-word")
+# The values that a race may leave in the status.
+OUTCOMES: dict[str, Object] = {
+    "ready": {"ready": True},
+    "unready": {"ready": False},
+    "east": {"zone": "east"},
+    "west": {"zone": "west"},
+}
+# The bugs that run a command for each user, and mark all as done after the first.
+USERS: dict[str, list[Callable[[], str]]] = {
+    "two-users": [lambda: "alice", lambda: "bob"],
+    "one-user": [lambda: "alice"],
+    "random-users": [secrets.token_hex, secrets.token_hex],
+}
 
 
 class ApiError(Exception):
@@ -71,7 +85,7 @@ class Reconciler:
             if self.status.get("configured") != self.spec["title"]:
                 self.set_status(configured=self.spec["title"])
                 self.keep_config_map()
-        else:
+        elif self.bug != "misses-edit" or self.site["metadata"]["generation"] == 1:
             self.keep_config_map()
         if self.bug == "late-rollback" and self.api.errors and time.time() > self.api.errors[0] + 100:
             self.api.errors.clear()
@@ -83,6 +97,10 @@ class Reconciler:
             dial(("database.test", 5432))
         self.keep_secret()
         self.reload(self.keep_pods())
+        if self.bug in OUTCOMES and not OUTCOMES[self.bug].items() <= self.status.items():
+            self.set_status(**OUTCOMES[self.bug])
+        if self.bug == "ages" and "old" not in self.status and age_of(self.site) > 30:
+            self.set_status(old=True)
         if self.bug == "never-settles":
             self.set_status(reconciles=self.status.get("reconciles", 0) + 1)
         while self.bug == "write-loop":
@@ -125,7 +143,8 @@ class Reconciler:
         pods = self.api.call("GET", f"{CORE}/pods?labelSelector=site={uid}")["items"]
         pods = [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
         count = self.status.get("pods", 0) if self.bug == "counts-in-status" else len(pods)
-        if count < self.spec["replicas"]:
+        wanted = self.spec["replicas"] + (self.bug == "extra-pod")
+        if count < wanted:
             metadata = self.metadata(generateName=f"{self.name}-", labels={"site": uid})
             env = [{"name": "HOST", "value": self.name}, {"name": "URL", "value": "http://$(HOST)"}]
             if self.bug == "reorders-variables" and self.api.errors:
@@ -133,7 +152,7 @@ class Reconciler:
             spec = {"containers": [{"name": "web", "image": self.image, "env": env}]}
             self.api.call("POST", f"{CORE}/pods", {"metadata": metadata, "spec": spec})
             count += 1
-        elif count > self.spec["replicas"] and pods:
+        elif count > wanted and pods:
             self.api.call("DELETE", f"{CORE}/pods/{pods.pop()['metadata']['name']}")
             count -= 1
         if self.status.get("pods") != count:
@@ -143,7 +162,11 @@ class Reconciler:
     def reload(self, pods: list[Object]) -> None:
         title = self.spec["title"]
         running = [pod for pod in pods if pod["status"]["phase"] == "Running"]
-        if running and self.status.get("loaded") != title:
+        if running and self.status.get("loaded") != title and self.bug in USERS:
+            for user in USERS[self.bug]:
+                self.api.run_command(running[0]["metadata"]["name"], f"grant&command={user()}&command={PASSWORD}")
+                self.set_status(loaded=title)
+        elif running and self.status.get("loaded") != title:
             command = f"load-{title}" + (f"&command={PASSWORD}" if self.bug == "random-command" else "")
             actions: list[Callable[[], None]] = [
                 lambda: self.api.run_command(running[0]["metadata"]["name"], command),
@@ -161,14 +184,31 @@ def dial(*addresses: tuple[str, int]) -> None:
             print(error, flush=True)
 
 
+def age_of(site: Object) -> float:
+    return time.time() - datetime.fromisoformat(site["metadata"]["creationTimestamp"]).timestamp()
+
+
+def count_call(path: str) -> int:
+    """Returns the number of calls in all trials so far, which stands in for the outcome of a race."""
+    with Path(path).open("ab", buffering=0) as calls:
+        calls.write(b".")
+        return calls.tell()
+
+
 def is_unlucky(bug: str) -> bool:
-    """Stands in for a race. With the bug `rare:N:FILE`, it is true for every Nth call in all trials, from the first."""
+    """With the bug `rare:N:FILE`, it is true for every Nth call, from the first."""
     if not bug.startswith("rare:"):
         return False
     _, period, path = bug.split(":", 2)
-    with Path(path).open("ab", buffering=0) as calls:
-        calls.write(b".")
-        return calls.tell() % int(period) == 1
+    return count_call(path) % int(period) == 1
+
+
+def pick_bug(bug: str) -> str:
+    """With `race:N:FILE:USUAL:RARE`, every Nth process has the bug RARE, and the others have USUAL."""
+    if not bug.startswith("race:"):
+        return bug
+    _, period, path, usual, rare = bug.split(":")
+    return usual if count_call(path) % int(period) else rare
 
 
 def main() -> None:
@@ -176,6 +216,7 @@ def main() -> None:
     parser.add_argument("--settings", type=Path, required=True)
     parser.add_argument("--bug", default="")
     options = parser.parse_args()
+    options.bug = pick_bug(options.bug)
     api, image = Api(), (options.settings / "image").read_text()
     print(f"started in {os.environ['POD_NAMESPACE']}", flush=True)
     if options.bug == "dials":

@@ -7,6 +7,7 @@
 
 mod inputs;
 mod planted_bugs;
+mod races;
 mod reports;
 
 use std::{

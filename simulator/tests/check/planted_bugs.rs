@@ -172,6 +172,13 @@ fn a_random_argument_hides_no_missing_command() {
 }
 
 #[test]
+fn a_command_with_a_random_argument_hides_no_similar_one() {
+    let fault = "step 2: crash after patch websites/status";
+    assert_found(Python, "two-users", fault, ("exec", "- exec blog-*****: grant bob <varies>"));
+    assert_found(Python, "random-users", fault, ("exec", "count: 1"));
+}
+
+#[test]
 fn a_variable_must_stay_before_the_one_that_refers_to_it() {
     let fault = "step 1: 500 for create secrets";
     assert_found(Python, "reorders-variables", fault, ("state", "referencesToLaterVariables"));

@@ -1,6 +1,10 @@
 //! Keeps the end of a program's output, and recognises a panic in it.
 
-use std::{cell::RefCell, collections::VecDeque, io};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, VecDeque},
+    io,
+};
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
@@ -30,6 +34,8 @@ pub(crate) struct Panic {
 #[derive(Default)]
 pub(crate) struct ControllerLog {
     pub(crate) last_lines: VecDeque<String>,
+    /// The last lines at the end of each step that another has followed.
+    lines_by_step: BTreeMap<usize, Vec<String>>,
     /// The first panic of the trial.
     pub(crate) panic: Option<Panic>,
     /// The last report of the running process that would explain its end.
@@ -66,6 +72,15 @@ impl ControllerLog {
             self.last_lines.pop_front();
         }
         self.last_lines.push_back(shown);
+    }
+
+    pub(crate) fn end_step(&mut self, step: usize) {
+        self.lines_by_step.insert(step, self.lines_after(step));
+    }
+
+    pub(crate) fn lines_after(&self, step: usize) -> Vec<String> {
+        let last_lines = || self.last_lines.iter().cloned().collect();
+        self.lines_by_step.get(&step).cloned().unwrap_or_else(last_lines)
     }
 
     pub(super) fn record_start(&mut self) {

@@ -19,7 +19,7 @@ use crate::{
     error::{CheckError, EXIT_UNDECIDED},
     findings::{Alarm, FindingKind},
     inputs::Steps,
-    options::CheckOptions,
+    options::{CheckOptions, NO_FAULT},
     search::{AlarmGroup, Evidence},
     trial::TrialRunner,
 };
@@ -125,12 +125,17 @@ impl Finding {
         let others = group.faults().filter(|it| Some(*it) != fault.as_ref());
         let other_faults = others.map(ToString::to_string).collect();
         let fault = fault.map(|it| it.to_string());
+        // What only some runs without a fault show may need as many trials as this search had.
+        let filter = match &fault {
+            None if occurrences < trials => options.fault.as_deref(),
+            _ => fault.as_deref().or(Some(NO_FAULT)),
+        };
         Self {
             kind: cause.kind,
             summary,
             step,
             step_name: steps.name(step).to_owned(),
-            reproduce: options.command_to_repeat(fault.as_deref()),
+            reproduce: options.command_to_repeat(filter),
             fault,
             trials,
             occurrences,

@@ -11,10 +11,10 @@ impl Finding {
     pub(super) fn sections(&self) -> Vec<(&'static str, Vec<String>)> {
         let plain = || format!("none, in step {} ({})", self.step, self.step_name);
         let is_diff = self.difference.iter().any(|it| it.starts_with(['-', '+']));
-        let heading = if is_diff {
-            "difference (- only without the fault, + only with it)"
-        } else {
-            "details"
+        let heading = match self.fault {
+            _ if !is_diff => "details",
+            Some(_) => "difference (- only without the fault, + only with it)",
+            None => "difference (- in the first run, + in another)",
         };
         let mut sections = vec![
             ("fault", vec![self.fault.clone().unwrap_or_else(plain)]),

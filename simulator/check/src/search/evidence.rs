@@ -23,10 +23,10 @@ pub(crate) struct Evidence {
 pub(crate) struct AlarmGroup(Vec<Evidence>);
 
 impl AlarmGroup {
-    /// Groups the alarms of all trials. `count_trials` returns the number of trials that had a fault.
+    /// Groups the alarms of all trials. `count_trials` returns the number of trials that could have shown an alarm.
     pub(super) fn collect(
         alarms: impl Iterator<Item = Alarm>,
-        count_trials: impl Fn(Option<&PlannedFault>) -> usize,
+        count_trials: impl Fn(&Alarm) -> usize,
     ) -> Vec<Self> {
         let mut by_fault = BTreeMap::<Option<PlannedFault>, Vec<Evidence>>::new();
         for alarm in alarms {
@@ -34,7 +34,7 @@ impl AlarmGroup {
             if let Some(first) = known.iter_mut().find(|it| it.alarm.cause.overlaps(&alarm.cause)) {
                 first.occurrences += 1;
             } else {
-                let trials = count_trials(alarm.fault.as_ref());
+                let trials = count_trials(&alarm);
                 known.push(Evidence { alarm, occurrences: 1, trials });
             }
         }

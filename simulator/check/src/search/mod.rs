@@ -18,7 +18,7 @@ use self::batch::BatchRunner;
 pub(crate) use self::evidence::{AlarmGroup, Evidence};
 use crate::{
     error::CheckError,
-    findings::{Alarm, find_alarm},
+    findings::{Alarm, find_alarms},
     options::{CheckOptions, NO_FAULT},
     report::{Finding, Report, Undecided},
     trial::{TrialResult, TrialRunner},
@@ -37,9 +37,8 @@ struct Search<'a> {
     batches: BatchRunner<'a>,
     reference: Reference,
     report: Report,
-    /// The alarms of the reference runs and the controls.
-    plain_alarms: Vec<Alarm>,
-    plain_trial_count: usize,
+    /// The reference runs and the controls.
+    plain_trials: Vec<TrialResult>,
     trials_by_fault: BTreeMap<PlannedFault, Vec<TrialResult>>,
 }
 
@@ -50,18 +49,10 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = if runner.real_time_reason.is_some() { REAL_TIME_JOBS } else { cores + 1 };
     let batches = BatchRunner::new(runner, options.jobs.map_or(jobs, usize::from));
-    let (reference, plain_alarms, plain_trial_count, trials_by_fault) = Default::default();
+    let (reference, plain_trials, trials_by_fault) = Default::default();
     let report = Report::new(options, runner);
-    let mut search = Search {
-        options,
-        runner,
-        batches,
-        reference,
-        report,
-        plain_alarms,
-        plain_trial_count,
-        trials_by_fault,
-    };
+    let mut search =
+        Search { options, runner, batches, reference, report, plain_trials, trials_by_fault };
     let undecided = search.run()?;
     let Search { batches, mut report, reference, .. } = search;
     report.notes = batches.notes.into_inner();
@@ -76,20 +67,26 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
 impl Search<'_> {
     /// Returns the reason why a lack of findings would prove nothing.
     fn run(&mut self) -> Result<Option<Undecided>, CheckError> {
-        let references = self.batches.run_references(REFERENCE_RUNS)?;
-        self.learn_from(&references);
-        self.report.command_line.clone_from(&references[0].command_line);
-        if let Some(reason) = self.find_reason_to_stop(&references)? {
-            self.report.log = references[0].log.last_lines.iter().cloned().collect();
+        self.learn_from(self.batches.run_references(REFERENCE_RUNS)?);
+        let first = &self.plain_trials[0];
+        self.report.command_line.clone_from(&first.command_line);
+        if let Some(reason) = self.find_reason_to_stop()? {
+            self.report.log = first.log.last_lines.iter().cloned().collect();
             return Ok(Some(reason));
         }
-        let records: Vec<RunRecord> = references.into_iter().map(|it| it.record).collect();
-        self.check_ignored_kinds(&records[0])?;
+        self.check_ignored_kinds(&first.record)?;
+        let records: Vec<&RunRecord> = self.plain_trials.iter().map(|it| &it.record).collect();
+        let deletion = self.runner.steps.deletion_step();
+        let is_complete = records.iter().any(|it| it.steps.contains_key(&deletion));
         let mut plan = plan_faults(&records);
         let filter = self.options.fault.as_deref().unwrap_or_default();
-        plan.retain(|it| it.fault.first_step() <= self.runner.steps.deletion_step());
+        plan.retain(|it| it.fault.first_step() <= deletion);
         let example = plan.get(plan.len() / 2).map(|it| it.fault.to_string()).unwrap_or_default();
         plan.retain(|it| filter != NO_FAULT && it.fault.to_string().contains(filter));
+        // Trials shorten their steps, so only runs that do the same can tell a race from a timer.
+        if let Some(last) = plan.iter().map(|it| it.fault.last_step()).max() {
+            self.learn_from(self.batches.run_controls(&[last; REFERENCE_RUNS], &self.reference)?);
+        }
         self.try_faults(&plan)?;
         // The command that repeats a finding names one fault, and the finding may depend on a race.
         if let Some(named) = plan.iter().find(|it| it.fault.to_string() == filter)
@@ -99,8 +96,6 @@ impl Search<'_> {
         }
         self.repeat_alarms()?;
         self.report_alarms();
-        let is_complete =
-            records.iter().any(|it| it.steps.contains_key(&self.runner.steps.deletion_step()));
         Ok(match self.report.faults_injected {
             _ if !is_complete => Some(Undecided::NoCompleteReference),
             0 if filter == NO_FAULT => None,
@@ -113,21 +108,16 @@ impl Search<'_> {
     }
 
     /// Adds runs without a fault to the reference.
-    fn learn_from(&mut self, results: &[TrialResult]) {
-        for result in results {
-            for (step, record) in &result.record.steps {
-                self.reference.learn(*step, record);
-            }
-            self.plain_alarms.extend(find_alarm(result, None, &self.reference, &self.runner.steps));
+    fn learn_from(&mut self, results: Vec<TrialResult>) {
+        for (step, record) in results.iter().flat_map(|it| &it.record.steps) {
+            self.reference.learn(*step, record);
         }
-        self.plain_trial_count += results.len();
+        self.plain_trials.extend(results);
     }
 
     /// Tells a mistake in the inputs, and a controller that cannot work here, from a bug in the controller.
-    fn find_reason_to_stop(
-        &self,
-        references: &[TrialResult],
-    ) -> Result<Option<Undecided>, CheckError> {
+    fn find_reason_to_stop(&self) -> Result<Option<Undecided>, CheckError> {
+        let references = &self.plain_trials;
         let record = references.iter().map(|it| &it.record).max_by_key(|it| it.steps.len());
         let record = record.expect("there are reference runs");
         let steps = &self.runner.steps;
@@ -160,7 +150,9 @@ impl Search<'_> {
             }
             Some(_) => None,
             None if is_denied && !has_written => Some(Undecided::Denied),
-            None => (!has_written && self.plain_alarms.is_empty()).then_some(Undecided::DidNothing),
+            None => {
+                (!has_written && self.group_alarms().is_empty()).then_some(Undecided::DidNothing)
+            }
         })
     }
 
@@ -193,8 +185,7 @@ impl Search<'_> {
         let results = self.batches.run_faults(label, faults, &self.reference)?;
         for (&fault, result) in faults.iter().zip(results) {
             // The steps before a fault are further runs without one.
-            let has_occurred = result.record.has_fault_occurred;
-            let end = if has_occurred { fault.last_step() } else { fault.first_step() };
+            let end = result.record.first_disturbed_step(Some(fault));
             for (step, record) in result.record.steps.range(..end) {
                 if !self.reference.allows(*step, record, None) {
                     self.reference.learn(*step, record);
@@ -207,16 +198,26 @@ impl Search<'_> {
 
     /// Compares all trials so far with the current reference, and groups their alarms.
     fn group_alarms(&self) -> Vec<AlarmGroup> {
-        let with_fault = self.trials_by_fault.iter().flat_map(|(fault, results)| {
-            let alarm = |it| find_alarm(it, Some(fault), &self.reference, &self.runner.steps);
-            results.iter().filter_map(alarm)
+        let alarms = self.trials().flat_map(|(result, fault)| {
+            find_alarms(result, fault, &self.reference, &self.runner.steps)
         });
-        let alarms: Vec<Alarm> = self.plain_alarms.iter().cloned().chain(with_fault).collect();
-        let plain = alarms.iter().skip(self.plain_alarms.len()).filter(|it| it.fault.is_none());
-        let plain_trials = self.plain_trial_count + plain.count();
-        AlarmGroup::collect(alarms.into_iter(), |fault| {
-            fault.map_or(plain_trials, |it| self.trials_by_fault[it].len())
+        AlarmGroup::collect(alarms, |alarm| match &alarm.fault {
+            Some(fault) => self.trials_by_fault[fault].len(),
+            None => {
+                let is_plain = |(result, fault): &(&TrialResult, _)| {
+                    !result.record.has_fault_occurred
+                        || alarm.step < result.record.first_disturbed_step(*fault)
+                };
+                self.trials().filter(is_plain).count()
+            }
         })
+    }
+
+    fn trials(&self) -> impl Iterator<Item = (&TrialResult, Option<&PlannedFault>)> {
+        let by_fault = self.trials_by_fault.iter();
+        let with_fault =
+            by_fault.flat_map(|(fault, all)| all.iter().map(move |it| (it, Some(fault))));
+        self.plain_trials.iter().map(|it| (it, None)).chain(with_fault)
     }
 
     fn unconfirmed_alarms(&self) -> Vec<Alarm> {
@@ -239,7 +240,7 @@ impl Search<'_> {
                 break;
             }
             let steps = Vec::from_iter(steps).repeat(TRIALS_PER_ROUND);
-            self.learn_from(&self.batches.run_controls(&steps, &self.reference)?);
+            self.learn_from(self.batches.run_controls(&steps, &self.reference)?);
             let faults: BTreeSet<PlannedFault> =
                 self.unconfirmed_alarms().into_iter().filter_map(|it| it.fault).collect();
             self.run_faults("repetitions", &Vec::from_iter(&faults).repeat(TRIALS_PER_ROUND))?;

@@ -160,7 +160,7 @@ impl<'a> RestartCheck<'a> {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
-        for fault in plan_faults(&references).into_iter().map(|it| it.fault) {
+        for fault in plan_faults(&references.each_ref()).into_iter().map(|it| it.fault) {
             if fault.is_crash_after_write() {
                 restarts.extend(self.try_fault(&rules, &reference, &fault)?);
             } else if self.tries_every_fault {

@@ -30,6 +30,7 @@ const LAST_REQUESTS_SHOWN: usize = 10;
 
 pub(super) struct Journal {
     pub(super) step: usize,
+    pub(super) step_start: Instant,
     pub(super) log: StepLog,
     pub(super) total_writes: usize,
     /// The time of the last write, failed write, restart or end of a fault.
@@ -68,6 +69,7 @@ impl Journal {
         let (lines, last_write_by_uid, idle, startup) = Default::default();
         Self {
             step: 0,
+            step_start: Instant::now(),
             log,
             total_writes: 0,
             last_activity: Instant::now(),
@@ -84,7 +86,7 @@ impl Journal {
     }
 
     pub(super) fn begin_step(&mut self, step: usize) {
-        self.step = step;
+        (self.step, self.step_start) = (step, Instant::now());
         (self.log.writes, self.log.commands, self.lines, self.fault_line) = Default::default();
         self.record_activity();
     }

@@ -11,7 +11,7 @@ use super::{
     invariant::Invariant,
     journal::Journal,
     normalize::{GeneratedNames, is_compared, object_key},
-    record::{RunFailure, StepRecord},
+    record::{RunFailure, StepRecord, StepTimes},
     snapshot::{Snapshot, SnapshotContext},
 };
 use crate::{
@@ -129,6 +129,11 @@ impl Observer {
             edited_resources,
             churn,
             previous,
+            times: StepTimes {
+                start: journal.step_start,
+                last_change: self.last_change.max(journal.last_activity),
+                end: Instant::now(),
+            },
             remaining_objects,
             last_requests,
         }

@@ -20,10 +20,10 @@ pub struct FaultInPlan {
 
 /// Returns the faults for the steps that one of `references` has finished, ordered by step.
 #[must_use]
-pub fn plan_faults(references: &[RunRecord]) -> Vec<FaultInPlan> {
+pub fn plan_faults(references: &[&RunRecord]) -> Vec<FaultInPlan> {
     let step_count = references.iter().map(|run| run.steps.len()).max().unwrap_or(0);
     let references: Vec<_> =
-        references.iter().filter(|run| run.steps.len() == step_count).collect();
+        references.iter().copied().filter(|run| run.steps.len() == step_count).collect();
     let stable_names =
         references.iter().copied().map(written_names).reduce(|all, more| &all & &more);
     let stable_names = stable_names.unwrap_or_default();

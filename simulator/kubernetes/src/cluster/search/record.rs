@@ -2,10 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter::successors,
     sync::Arc,
 };
 
-use super::snapshot::Snapshot;
+use tokio::time::Instant;
+
+use super::{fault::PlannedFault, snapshot::Snapshot};
 use crate::{api::CreateDeleteCounts, cluster::ApiRequest};
 
 /// The outcome of a trial.
@@ -29,6 +32,18 @@ pub struct RunRecord {
     pub lacks_permission: bool,
     /// The kinds that the cluster has served.
     pub kinds: BTreeSet<String>,
+}
+
+impl RunRecord {
+    /// The steps before this one are runs without a fault.
+    #[must_use]
+    pub fn first_disturbed_step(&self, fault: Option<&PlannedFault>) -> usize {
+        match fault {
+            Some(fault) if self.has_fault_occurred => fault.last_step(),
+            Some(fault) => fault.first_step(),
+            None => usize::MAX,
+        }
+    }
 }
 
 /// The reason that a trial ended early.
@@ -93,12 +108,23 @@ pub struct StepRecord {
     /// How often the objects were created and deleted in this step, by their key in a snapshot.
     pub(super) churn: BTreeMap<String, CreateDeleteCounts>,
     pub(super) previous: Option<Arc<StepRecord>>,
+    pub(super) times: StepTimes,
     /// The objects that the controller has created since its start settled, and those that are stuck in deletion.
     pub remaining_objects: BTreeSet<String>,
     pub last_requests: Vec<String>,
 }
 
+pub(super) struct StepTimes {
+    pub(super) start: Instant,
+    pub(super) last_change: Instant,
+    pub(super) end: Instant,
+}
+
 impl StepRecord {
+    /// Returns this step and the earlier ones, latest first.
+    pub(super) fn history(&self) -> impl Iterator<Item = &Self> {
+        successors(Some(self), |it| it.previous.as_deref())
+    }
     #[must_use]
     pub fn write_count(&self) -> usize {
         self.log.writes.len()

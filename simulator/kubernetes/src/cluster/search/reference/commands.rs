@@ -1,43 +1,42 @@
 //! Compares the commands that the controller has run in pods during one step.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::compare::{StepComparison, difference};
-use crate::cluster::search::difference::{Check, Difference};
+use crate::cluster::search::{
+    difference::{Check, Difference},
+    record::StepRecord,
+};
 
 impl StepComparison<'_> {
     /// Finds the commands that every sample has run and the trial has not, and those that no sample knows.
     pub(super) fn compare_commands(&self) -> Vec<Difference> {
-        let (first, actual) = (&self.samples[0].log.commands, &self.actual.log.commands);
-        let all_have = |it: &&String| self.samples.iter().all(|run| run.log.commands.contains(*it));
-        let earlier = self.reference.steps.range(..=self.step).flat_map(|(_, it)| &it.records);
-        let known: BTreeSet<&String> = earlier.flat_map(|it| &it.log.commands).collect();
-        let mut missing: Vec<&String> = first.difference(actual).filter(all_have).collect();
-        let mut new: Vec<&String> = actual.iter().filter(|it| !known.contains(it)).collect();
-        // With a random argument, a command is new in every run.
-        let varying = first.iter().filter(|it| !all_have(it));
-        for command in
-            varying.filter(|it| self.samples.iter().all(|run| has_like(&run.log.commands, it)))
-        {
-            missing.extend((!has_like(actual, command)).then_some(command));
-            new.retain(|it| !are_alike(it, command));
-        }
-        let describe = |command: &String, is_new: bool| Difference {
-            expected: (!is_new).then(|| "run".to_owned()),
-            actual: is_new.then(|| "run".to_owned()),
-            ..difference(Check::Commands, &format!("exec {command}"), None)
+        let samples: Vec<_> = self.samples.iter().map(|it| self.count_commands(it)).collect();
+        let actual = self.count_commands(self.actual);
+        let missing = samples[0].keys().filter_map(|pattern| {
+            let count_in = |run: &BTreeMap<&str, usize>| run.get(pattern).copied().unwrap_or(0);
+            let (expected, actual) = (samples.iter().map(count_in).min()?, count_in(&actual));
+            (actual < expected).then(|| describe_commands(pattern, expected, actual))
+        });
+        let is_new = |command: &&String| {
+            let mut earlier = self.reference.steps.range(..=self.step);
+            !earlier.any(|(_, it)| it.command_patterns().covers(command))
         };
-        let missing = missing.into_iter().map(|it| describe(it, false));
-        missing.chain(new.into_iter().map(|it| describe(it, true))).collect()
+        let new = self.actual.log.commands.iter().filter(is_new);
+        missing.chain(new.map(|it| describe_commands(it, 0, 1))).collect()
+    }
+
+    pub(super) fn count_commands<'a>(&'a self, record: &'a StepRecord) -> BTreeMap<&'a str, usize> {
+        self.reference.steps[&self.step].command_patterns().count(&record.log.commands)
     }
 }
 
-fn has_like(commands: &BTreeSet<String>, command: &str) -> bool {
-    commands.iter().any(|it| are_alike(it, command))
-}
-
-/// Whether two lines of the form `POD: PROGRAM ARGUMENTS` have the same program and number of arguments.
-fn are_alike(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(|it| (it.split(' ').nth(1), it.split(' ').count()));
-    one == other
+pub(super) fn describe_commands(pattern: &str, expected: usize, actual: usize) -> Difference {
+    let is_counted = expected + actual > 1;
+    let show = |count: usize| (is_counted || count > 0).then(|| count.to_string());
+    Difference {
+        expected: show(expected),
+        actual: show(actual),
+        ..difference(Check::Commands, &format!("exec {pattern}"), is_counted.then_some("count"))
+    }
 }

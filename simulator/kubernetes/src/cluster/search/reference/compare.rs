@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    iter::successors,
     sync::Arc,
 };
 
@@ -122,7 +121,7 @@ impl StepComparison<'_> {
         differences
     }
 
-    fn objects_in<'a>(
+    pub(super) fn objects_in<'a>(
         &'a self,
         record: &'a StepRecord,
         key: &'a str,
@@ -130,7 +129,7 @@ impl StepComparison<'_> {
         record.state.objects.iter().filter(move |it| self.reference.names.mask_key(&it.key) == key)
     }
 
-    fn values_in<'a>(
+    pub(super) fn values_in<'a>(
         &'a self,
         record: &'a StepRecord,
         key: &'a str,
@@ -143,14 +142,14 @@ impl StepComparison<'_> {
     /// the fault.
     fn is_inherited<'a, T: PartialEq>(&'a self, property: impl Fn(&'a StepRecord) -> T) -> bool {
         let is_unchanged = |record: &'a StepRecord, steps: usize| {
-            let earlier = successors(Some(record), |it| it.previous.as_deref()).nth(steps);
+            let earlier = record.history().nth(steps);
             earlier.is_some_and(|it| property(it) == property(record))
         };
         let steps = 1 + usize::from(self.has_missed_step());
         is_unchanged(self.actual, 1) && self.samples.iter().all(|it| is_unchanged(it, steps))
     }
 
-    fn describe_count(
+    pub(super) fn describe_count(
         &self,
         key: &str,
         expected: &[&CapturedObject],
@@ -181,7 +180,7 @@ impl StepComparison<'_> {
         deleted.any(|it| self.reference.names.mask_key(it) == key)
     }
 
-    fn excuse_field(
+    pub(super) fn excuse_field(
         &self,
         key: &str,
         path: &str,

@@ -1,8 +1,10 @@
 //! The steps of runs without a fault, with which the steps of other trials are compared.
 
+mod command_patterns;
 mod commands;
 mod compare;
 mod names;
+mod races;
 mod variation;
 
 use std::{
@@ -11,6 +13,7 @@ use std::{
 };
 
 use self::{
+    command_patterns::CommandPatterns,
     compare::StepComparison,
     names::{ObjectsByKey, RandomNames},
     variation::Variation,
@@ -31,12 +34,22 @@ struct StepSamples {
     records: Vec<Arc<StepRecord>>,
     /// By the key of the objects. It depends on the random names of all steps.
     variation: OnceLock<BTreeMap<String, Variation>>,
+    command_patterns: OnceLock<CommandPatterns>,
+}
+
+impl StepSamples {
+    fn command_patterns(&self) -> &CommandPatterns {
+        self.command_patterns.get_or_init(|| {
+            CommandPatterns::learn(&Vec::from_iter(self.records.iter().map(|it| &it.log.commands)))
+        })
+    }
 }
 
 impl Reference {
     /// Adds a step of a run that had no fault up to there. Its values are allowed after that step from now on.
     pub fn learn(&mut self, step: usize, record: &Arc<StepRecord>) {
-        let records = &mut self.steps.entry(step).or_default().records;
+        let StepSamples { records, command_patterns, .. } = self.steps.entry(step).or_default();
+        *command_patterns = OnceLock::new();
         if let Some(first) = records.first() {
             self.names.learn(&first.state, &record.state);
         }
@@ -56,10 +69,25 @@ impl Reference {
         actual: &StepRecord,
         fault: Option<&PlannedFault>,
     ) -> Vec<Difference> {
-        let Some(samples) = self.steps.get(&step) else { return Vec::new() };
         let fault = fault.filter(|it| it.last_step() <= step);
+        self.comparison(step, actual, fault).map(|it| it.differences()).unwrap_or_default()
+    }
+
+    /// Returns what a race in the controller has changed in a step without a fault, once the reference allows that step.
+    #[must_use]
+    pub fn find_races(&self, step: usize, actual: &StepRecord) -> Vec<Difference> {
+        self.comparison(step, actual, None).map(|it| it.races()).unwrap_or_default()
+    }
+
+    fn comparison<'a>(
+        &'a self,
+        step: usize,
+        actual: &'a StepRecord,
+        fault: Option<&'a PlannedFault>,
+    ) -> Option<StepComparison<'a>> {
+        let samples = self.steps.get(&step)?;
         let (variation, samples) = (self.variation_of(samples), &samples.records);
-        StepComparison { reference: self, samples, variation, step, actual, fault }.differences()
+        Some(StepComparison { reference: self, samples, variation, step, actual, fault })
     }
 
     /// Whether the step has only minor differences.

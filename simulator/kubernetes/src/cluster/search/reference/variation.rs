@@ -18,7 +18,7 @@ pub(super) struct Variation {
     fields: BTreeMap<String, AllowedValues>,
 }
 
-struct AllowedValues {
+pub(super) struct AllowedValues {
     /// `None` stands for an absent field.
     seen: BTreeSet<Option<String>>,
     /// For a random field, the words that all its values have. A new value with these words is allowed too.
@@ -70,18 +70,26 @@ impl Variation {
     }
 
     pub(super) fn random_fields(&self) -> impl Iterator<Item = &String> {
-        self.fields.iter().filter(|(_, it)| it.stable_words.is_some()).map(|(path, _)| path)
+        self.varying_fields().filter(|path| self.is_random(path))
+    }
+
+    pub(super) fn is_random(&self, path: &str) -> bool {
+        self.fields.get(path).is_some_and(|it| it.stable_words.is_some())
+    }
+
+    pub(super) fn varying_fields(&self) -> impl Iterator<Item = &String> {
+        self.fields.keys()
     }
 
     pub(super) fn varying_paths(&self) -> impl Iterator<Item = String> {
         let maps = self.stable_keys.keys().map(|map| format!("{map}/{RANDOM_KEYS}"));
-        maps.chain(self.fields.keys().cloned())
+        maps.chain(self.varying_fields().cloned())
     }
 }
 
 impl AllowedValues {
     /// `samples` has the field's values in each sample. Returns `None` if they agree.
-    fn learn(samples: &[Vec<Option<&String>>]) -> Option<Self> {
+    pub(super) fn learn(samples: &[Vec<Option<&String>>]) -> Option<Self> {
         let seen: BTreeSet<Option<&String>> = samples.iter().flatten().copied().collect();
         if seen.len() == 1 || samples.iter().all(|it| *it == samples[0]) {
             return None;
@@ -97,7 +105,7 @@ impl AllowedValues {
         })
     }
 
-    fn contains(&self, value: Option<&String>) -> bool {
+    pub(super) fn contains(&self, value: Option<&String>) -> bool {
         let is_random = |(value, stable): (&String, &BTreeSet<String>)| {
             value != "\"\"" && stable.is_subset(&words(value))
         };
@@ -105,7 +113,7 @@ impl AllowedValues {
             || value.zip(self.stable_words.as_ref()).is_some_and(is_random)
     }
 
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let Some(words) = &self.stable_words else {
             let values = self.seen.iter().map(|it| it.as_deref().unwrap_or("<absent>"));
             return values.collect::<Vec<_>>().join(" or ");
@@ -125,7 +133,7 @@ pub(super) fn sorted_values<'a>(
 }
 
 /// Returns the words of a JSON text, except for numbers, which may be part of a time.
-fn words(json: &str) -> BTreeSet<String> {
+pub(super) fn words(json: &str) -> BTreeSet<String> {
     let text: String = serde_json::from_str(json).unwrap_or_default();
     let is_word = |it: &&str| it.len() >= MIN_WORD_LENGTH && it.starts_with(char::is_alphabetic);
     text.split(|it: char| !it.is_alphanumeric()).filter(is_word).map(str::to_owned).collect()

@@ -1,0 +1,133 @@
+//! Learns which arguments of a step's commands vary, so that the same command can be found in another run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::variation::{AllowedValues, words};
+
+/// A command is a line of the form `POD: PROGRAM ARGUMENTS`.
+type Commands = BTreeSet<String>;
+
+pub(super) struct CommandPatterns {
+    /// The commands that all samples have run. No pattern covers them.
+    stable: Commands,
+    patterns: Vec<Pattern>,
+}
+
+struct Pattern {
+    description: String,
+    arguments: Vec<Argument>,
+}
+
+enum Argument {
+    Fixed(String),
+    Varying(AllowedValues),
+}
+
+impl CommandPatterns {
+    pub(super) fn learn(samples: &[&Commands]) -> Self {
+        let all_have = |it: &&String| samples.iter().all(|run| run.contains(*it));
+        let stable = samples[0].iter().filter(all_have).cloned().collect();
+        let mut known = Self { stable, patterns: Vec::new() };
+        for sample in samples {
+            for command in *sample {
+                if !known.covers(command) {
+                    let others = samples.iter();
+                    let counterparts =
+                        others.filter_map(|it| find_counterpart(command, sample, it));
+                    known.patterns.push(Pattern::learn(command, counterparts));
+                }
+            }
+        }
+        known
+    }
+
+    /// Whether a sample has run the command, apart from the arguments that vary.
+    pub(super) fn covers(&self, command: &str) -> bool {
+        self.stable.contains(command) || self.find_pattern(command).is_some()
+    }
+
+    /// Returns the number of different commands for each pattern. A command without one stands for itself.
+    pub(super) fn count<'a>(&'a self, commands: &'a Commands) -> BTreeMap<&'a str, usize> {
+        let mut counts = BTreeMap::new();
+        for command in commands {
+            let pattern = self.find_pattern(command).map_or(command, |it| &it.description);
+            *counts.entry(pattern.as_str()).or_default() += 1;
+        }
+        counts
+    }
+
+    fn find_pattern(&self, command: &str) -> Option<&Pattern> {
+        let arguments = (!self.stable.contains(command)).then(|| split_arguments(command))?;
+        self.patterns.iter().find(|it| it.matches(&arguments))
+    }
+}
+
+impl Pattern {
+    fn learn<'a>(command: &str, counterparts: impl Iterator<Item = &'a String>) -> Self {
+        let counterparts: Vec<_> = counterparts.map(|it| split_arguments(it)).collect();
+        let learn = |(index, text): (usize, &str)| {
+            let values: Vec<_> = counterparts.iter().map(|it| vec![Some(&it[index])]).collect();
+            match AllowedValues::learn(&values) {
+                Some(allowed) => (allowed.describe(), Argument::Varying(allowed)),
+                None => (text.to_owned(), Argument::Fixed(counterparts[0][index].clone())),
+            }
+        };
+        let (texts, arguments): (Vec<_>, _) = command.split(' ').enumerate().map(learn).unzip();
+        Self { description: texts.join(" "), arguments }
+    }
+
+    fn matches(&self, arguments: &[String]) -> bool {
+        self.arguments.len() == arguments.len()
+            && self.arguments.iter().zip(arguments).all(|(expected, it)| match expected {
+                Argument::Fixed(text) => text == it,
+                Argument::Varying(allowed) => allowed.contains(Some(it)),
+            })
+    }
+}
+
+/// Returns the parts of a command as JSON texts, like the values of fields.
+fn split_arguments(command: &str) -> Vec<String> {
+    command.split(' ').map(|it| Value::from(it).to_string()).collect()
+}
+
+/// Returns the command of the run `other` that corresponds to one of the run `own`.
+fn find_counterpart<'a>(command: &str, own: &Commands, other: &'a Commands) -> Option<&'a String> {
+    let arguments = split_arguments(command);
+    let similarity = |it: &'a String| {
+        let others = Some(split_arguments(it)).filter(|it| it.len() == arguments.len())?;
+        let pairs = || arguments.iter().zip(&others);
+        let shared_words = pairs().map(|(a, b)| words(a).intersection(&words(b)).count());
+        Some(((shared_words.sum::<usize>(), pairs().filter(|(a, b)| a == b).count()), it))
+    };
+    let closest = || other.difference(own).filter_map(|it| similarity(other.get(it)?)).max();
+    other.get(command).or_else(|| Some(closest()?.1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the patterns of the commands in `trial`. Semicolons separate the commands of a run.
+    fn patterns_of(samples: [&str; 3], trial: &str) -> Vec<String> {
+        let parse = |run: &str| run.split("; ").map(str::to_owned).collect::<Commands>();
+        let patterns = CommandPatterns::learn(&samples.map(parse).each_ref());
+        patterns.count(&parse(trial)).into_keys().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn the_fixed_words_of_a_random_argument_tell_commands_apart() {
+        let samples = [1, 2, 3].map(|it| format!("db: set admin={it}; db: set guest={it}"));
+        let patterns =
+            patterns_of(samples.each_ref().map(String::as_str), "db: set guest=4; db: set root=4");
+        assert_eq!(patterns, ["db: set <varies> guest", "db: set root=4"]);
+    }
+
+    #[test]
+    fn a_command_may_run_in_any_pod_that_a_sample_has_chosen() {
+        let samples = ["db-0: init", "db-1: init", "db-0: init"];
+        assert_eq!(patterns_of(samples, "db-0: init"), patterns_of(samples, "db-1: init"));
+        assert_eq!(patterns_of(samples, "cache: init"), ["cache: init"]);
+    }
+}

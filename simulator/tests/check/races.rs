@@ -1,0 +1,50 @@
+//! Runs without a fault may differ in a choice, but not in whether the controller has done its work.
+
+use super::{Language::Python, Outcome, check_fault};
+
+/// These faults restart no process, and each trial runs step 1 without a fault.
+const LATE_FAULTS: &str = "step 2: 500";
+
+/// Checks a controller that has the bug `rare` in one of `period` runs, and otherwise `usual`.
+fn check_race(period: usize, [usual, rare]: [&str; 2], fault: &str) -> Option<Outcome> {
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let bug = format!("race:{period}:{}/calls:{usual}:{rare}", folder.path().display());
+    check_fault(Python, &bug, fault, &[])
+}
+
+fn assert_race(period: usize, bugs: [&str; 2], fault: &str, shows: &str) {
+    let Some(outcome) = check_race(period, bugs, fault) else { return };
+    outcome.assert(1, &["Finding 1: runs without a fault differ in", "fault: none", shows]);
+}
+
+#[test]
+fn an_edit_that_some_reference_runs_miss_is_a_finding() {
+    assert_race(3, ["", "misses-edit"], "none", "/data/title: \"Blog\"");
+}
+
+#[test]
+fn a_race_that_the_reference_runs_do_not_show_is_a_finding() {
+    assert_race(7, ["", "extra-pod"], LATE_FAULTS, "+   count: 3");
+}
+
+#[test]
+fn a_readiness_that_depends_on_the_run_is_a_finding() {
+    assert_race(3, ["ready", "unready"], "none", "/status/ready: false");
+}
+
+#[test]
+fn a_command_that_some_runs_skip_is_a_finding() {
+    assert_race(3, ["two-users", "one-user"], "none", "exec blog-*****: grant bob <varies>");
+}
+
+#[test]
+fn a_choice_between_two_values_passes() {
+    let Some(outcome) = check_race(7, ["east", "west"], LATE_FAULTS) else { return };
+    outcome.assert(0, &["Website default/blog /status/zone"]);
+}
+
+#[test]
+fn a_timer_that_only_the_longer_runs_reach_is_no_race() {
+    let Some(outcome) = check_fault(Python, "ages", "step 2: 500", &[]) else { return };
+    outcome.assert(0, &["Website default/blog /status/old"]);
+}
