@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use simulator_kubernetes::search::{
-    Check, Difference, PlannedFault, Reference, RunFailure, format_differences,
+    Check, Difference, PlannedFault, Reference, RunFailure, excerpt, format_differences,
 };
 
 use crate::{inputs::Steps, pod::Panic, trial::TrialResult};
@@ -139,9 +139,10 @@ fn describe_panic(Panic { lines }: &Panic) -> Symptom {
 }
 
 fn describe_leftovers(objects: &BTreeSet<String>) -> Option<Symptom> {
-    let subjects: Vec<String> = objects.iter().cloned().collect();
-    let summary = format!("the deletion leaves {} behind", name_some(&subjects)?);
-    Some(Symptom { kind: FindingKind::LeftBehind, details: subjects.clone(), subjects, summary })
+    let details: Vec<String> = objects.iter().cloned().collect();
+    let summary = format!("the deletion leaves {} behind", name_some(&details)?);
+    let subjects = objects.iter().map(|it| kind_of(it).to_owned()).collect();
+    Some(Symptom { kind: FindingKind::LeftBehind, subjects, summary, details })
 }
 
 fn describe_failure(failure: &RunFailure) -> Symptom {
@@ -184,13 +185,16 @@ fn describe_differences(
         (it.field.as_ref().is_some_and(|path| path.starts_with("/status/")), it.check)
     };
     let first @ (_, check) = differences.iter().map(rank).min()?;
-    let mut objects: Vec<String> =
-        differences.iter().filter(|it| rank(it) == first).map(|it| it.object.clone()).collect();
+    let mut objects: Vec<String> = differences
+        .iter()
+        .filter(|it| rank(it) == first)
+        .map(|it| excerpt(&it.object, None))
+        .collect();
     objects.dedup();
     let objects = name_some(&objects)?;
     let (kind, summary) = match check {
         _ if fault.is_none() => {
-            (FindingKind::Race, format!("runs without a fault differ in {objects}"))
+            (FindingKind::Race, format!("a race makes runs without a fault differ in {objects}"))
         }
         Check::State => (FindingKind::State, format!("the settled state differs in {objects}")),
         Check::Churn => (
@@ -199,24 +203,34 @@ fn describe_differences(
         ),
         Check::Commands => (FindingKind::Exec, format!("the commands differ: {objects}")),
     };
-    // The objects of one kind go through the same code.
-    let subject = |it: &Difference| {
-        let kind = it.object.split(' ').next().unwrap_or_default();
-        let section: Vec<&str> = it.field.iter().flat_map(|it| it.split('/')).take(3).collect();
-        match it.check {
-            Check::State if it.field.is_none() => {
-                format!("{kind} {}", if it.actual.is_some() { "extra" } else { "missing" })
-            }
-            Check::State => format!("{kind} {}", section.join("/")),
-            Check::Churn => kind.to_owned(),
-            Check::Commands => it.object.split_once(": ").map_or("", |it| it.1).to_owned(),
-        }
-    };
     let mut details = format_differences(differences.iter().take(MAX_DIFFERENCES_SHOWN));
     if let Some(more @ 1..) = differences.len().checked_sub(MAX_DIFFERENCES_SHOWN) {
         details.push(format!("  and {more} more"));
     }
-    Some(Symptom { kind, subjects: differences.iter().map(subject).collect(), summary, details })
+    Some(Symptom { kind, subjects: differences.iter().map(subject_of).collect(), summary, details })
+}
+
+/// The objects of one kind go through the same code. Text that only the trial has may be random, so it is left out.
+fn subject_of(difference: &Difference) -> String {
+    let Difference { check, object, field, expected, actual, .. } = difference;
+    let (kind, command) = (kind_of(object), object.split_once(": ").map_or("", |it| it.1));
+    match (check, field) {
+        (Check::State, None) => {
+            format!("{kind} {}", if actual.is_some() { "extra" } else { "missing" })
+        }
+        (Check::State, Some(path)) => {
+            let section = path.split('/').take(if expected.is_some() { 3 } else { 2 });
+            format!("{kind} {}", section.collect::<Vec<_>>().join("/"))
+        }
+        (Check::Churn, _) => kind.to_owned(),
+        (Check::Commands, _) if expected.is_some() => command.to_owned(),
+        (Check::Commands, _) => format!("extra {}", kind_of(command)),
+    }
+}
+
+/// Returns the kind in an object's key, or the program of a command.
+fn kind_of(key: &str) -> &str {
+    key.split(' ').next().unwrap_or_default()
 }
 
 fn name_some(names: &[String]) -> Option<String> {

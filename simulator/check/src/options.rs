@@ -3,6 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, builder::NonEmptyStringValueParser};
+use simulator_kubernetes::search::COMMAND_KIND;
 use simulator_net::go_duration::parse_go_duration_seconds;
 
 #[derive(Args, Debug)]
@@ -20,13 +21,15 @@ pub struct CheckOptions {
     /// The container that COMMAND stands for, if the manifests have several.
     #[arg(long, value_name = "DEPLOYMENT[/CONTAINER]")]
     pub(crate) container: Option<String>,
-    /// Try only the faults whose description contains this text, such as "step 2: crash". With "none", only the reference runs.
+    /// Try only the faults whose description contains this text, such as "step 2: crash". With "none", no fault is tried.
     #[arg(long, value_name = "TEXT")]
     pub(crate) fault: Option<String>,
-    /// Do not compare this kind, or this field of it. Example: Secret:/data/password. Can be repeated.
+    /// Do not compare this kind, this field of it, or the commands with this text. Examples: Secret:/data/password, exec:ping.
+    /// Can be repeated.
     #[arg(long, value_name = "KIND[:PATH]", value_parser = parse_ignored_field)]
     pub(crate) ignore: Vec<(String, String)>,
-    /// Allow a pass although connections to an address with this text fail. Example: telemetry.example.com. Can be repeated.
+    /// Ignore failed connections whose address contains this text. Write it as the report does: a DNS name without a port, or
+    /// IP:PORT. Can be repeated.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) ignore_connection: Vec<String>,
     /// A CEL expression that must hold after every change. Example: "pods.size() <= 4". Can be repeated.
@@ -87,7 +90,7 @@ fn parse_ignored_field(text: &str) -> Result<(String, String), String> {
     let (kind, path) = text.split_once(':').unwrap_or((text, ""));
     if kind.is_empty()
         || kind.contains(['/', '.', ' '])
-        || !(path.is_empty() || path.starts_with('/'))
+        || !(path.is_empty() || path.starts_with('/') || kind == COMMAND_KIND)
     {
         return Err(
             "expected a kind and a path as the report shows it, such as Secret:/data/password"

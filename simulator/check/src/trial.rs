@@ -125,8 +125,8 @@ impl TrialRunner {
             let runtime = builder.enable_all().build();
             runtime.map(|it| it.block_on(self.run_in_cluster(seed, trial, Timestamp::now())))
         } else {
-            // Trials that start together must not agree on a value that depends on the time.
-            let offset = Duration::from_secs(seed % 500 * 7);
+            // Trials that start together must not agree on a value that depends on the second or the minute.
+            let offset = Duration::from_secs(seed * 1201 % 3600);
             SteppedClock::block_on(&mut builder, offset, async |clock| {
                 let now = Timestamp::try_from(clock.start_time()).unwrap_or(Timestamp::UNIX_EPOCH);
                 self.run_in_cluster(seed, trial, now).await

@@ -9,7 +9,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,9 @@ OUTCOMES: dict[str, Object] = {
     "unready": {"ready": False},
     "east": {"zone": "east"},
     "west": {"zone": "west"},
+    "a-leads": {"members": {"a": {"leader": True}, "b": {"leader": False}}},
+    "b-leads": {"members": {"a": {"leader": False}, "b": {"leader": True}}},
+    "random-ids": {"members": [{"id": secrets.token_hex(), "leader": it == 0} for it in range(3)]},
 }
 # The bugs that run a command for each user, and mark all as done after the first.
 USERS: dict[str, list[Callable[[], str]]] = {
@@ -79,7 +82,7 @@ class Reconciler:
         self.name, self.spec, self.status = site["metadata"]["name"], site["spec"], site.get("status", {})
 
     def run(self) -> None:
-        if self.bug == "random-name":
+        if self.bug in ("random-name", "random-leftover"):
             self.keep_config_map_with_random_name()
         if self.bug in DONE_TOO_EARLY:
             if self.status.get("configured") != self.spec["title"]:
@@ -90,17 +93,24 @@ class Reconciler:
         if self.bug == "late-rollback" and self.api.errors and time.time() > self.api.errors[0] + 100:
             self.api.errors.clear()
             self.api.call("DELETE", f"{CORE}/secrets/{self.name}")
+        own_pod = f"/api/v1/namespaces/system/pods/{socket.gethostname()}"
         if self.bug == "removes-label" and self.api.errors:
-            own_pod = f"/api/v1/namespaces/system/pods/{socket.gethostname()}"
             self.api.call("PATCH", own_pod, {"metadata": {"labels": {"tier": None}}})
         if self.bug == "needs-database":
             dial(("database.test", 5432))
+        if self.bug == "needs-sidecar":
+            dial((self.api.call("GET", own_pod)["status"]["podIP"], 9000))
         self.keep_secret()
         self.reload(self.keep_pods())
-        if self.bug in OUTCOMES and not OUTCOMES[self.bug].items() <= self.status.items():
+        self.keep_status()
+
+    def keep_status(self) -> None:
+        if self.bug in OUTCOMES and not OUTCOMES[self.bug].keys() <= self.status.keys():
             self.set_status(**OUTCOMES[self.bug])
-        if self.bug == "ages" and "old" not in self.status and age_of(self.site) > 30:
+        if self.bug == "ages" and "old" not in self.status and age_of(self.site["metadata"]["creationTimestamp"]) > 50:
             self.set_status(old=True)
+        if self.bug == "heartbeat" and age_of(self.status.get("synced", "2000-01-01T00:00:00Z")) > 12:
+            self.set_status(synced=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"))
         if self.bug == "never-settles":
             self.set_status(reconciles=self.status.get("reconciles", 0) + 1)
         while self.bug == "write-loop":
@@ -129,12 +139,17 @@ class Reconciler:
     def keep_config_map_with_random_name(self) -> None:
         if not self.api.call("GET", f"{CORE}/configmaps?labelSelector=random")["items"]:
             metadata = self.metadata(name=secrets.token_hex(4), labels={"random": "yes"})
+            if self.bug == "random-leftover":
+                del metadata["ownerReferences"]
             self.api.call("POST", f"{CORE}/configmaps", {"metadata": metadata, "data": {"title": PASSWORD}})
 
     def keep_secret(self) -> None:
         data = {"stringData": {"password": PASSWORD}}
         if not self.api.call("GET", f"{CORE}/secrets/{self.name}"):
             self.api.call("POST", f"{CORE}/secrets", {"metadata": self.metadata(name=self.name)} | data)
+        elif self.bug == "rotates-password":
+            data = {"stringData": {"password": PASSWORD + self.spec["title"]}}
+            self.api.call("PATCH", f"{CORE}/secrets/{self.name}", data)
         elif self.bug == "new-password":
             self.api.call("PATCH", f"{CORE}/secrets/{self.name}", data)
 
@@ -162,6 +177,9 @@ class Reconciler:
     def reload(self, pods: list[Object]) -> None:
         title = self.spec["title"]
         running = [pod for pod in pods if pod["status"]["phase"] == "Running"]
+        if running and self.bug == "resets" and self.api.errors:
+            self.api.errors.clear()
+            self.api.run_command(running[0]["metadata"]["name"], f"reset&command={PASSWORD}")
         if running and self.status.get("loaded") != title and self.bug in USERS:
             for user in USERS[self.bug]:
                 self.api.run_command(running[0]["metadata"]["name"], f"grant&command={user()}&command={PASSWORD}")
@@ -184,8 +202,8 @@ def dial(*addresses: tuple[str, int]) -> None:
             print(error, flush=True)
 
 
-def age_of(site: Object) -> float:
-    return time.time() - datetime.fromisoformat(site["metadata"]["creationTimestamp"]).timestamp()
+def age_of(timestamp: str) -> float:
+    return time.time() - datetime.fromisoformat(timestamp).timestamp()
 
 
 def count_call(path: str) -> int:

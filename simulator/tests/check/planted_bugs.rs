@@ -179,6 +179,27 @@ fn a_command_with_a_random_argument_hides_no_similar_one() {
 }
 
 #[test]
+fn a_random_argument_does_not_keep_an_extra_command_from_being_confirmed() {
+    let fault = "step 2: 500 for patch configmaps";
+    assert_found(Python, "resets", fault, ("exec", "+ exec blog-*****: reset "));
+    let Some(outcome) = check_fault(Python, "resets", fault, &["--ignore", "exec:reset"]) else {
+        return;
+    };
+    outcome.assert(0, &[]);
+}
+
+#[test]
+fn an_object_with_a_random_name_is_left_behind() {
+    assert_found(Python, "random-leftover", "none", ("left-behind", "ConfigMap default/"));
+}
+
+#[test]
+fn a_heartbeat_that_is_more_frequent_than_the_quiet_period_settles() {
+    let Some(outcome) = check_fault(Python, "heartbeat", "step 2: 500", &[]) else { return };
+    outcome.assert(0, &[]);
+}
+
+#[test]
 fn a_variable_must_stay_before_the_one_that_refers_to_it() {
     let fault = "step 1: 500 for create secrets";
     assert_found(Python, "reorders-variables", fault, ("state", "referencesToLaterVariables"));

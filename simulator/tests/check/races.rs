@@ -14,7 +14,10 @@ fn check_race(period: usize, [usual, rare]: [&str; 2], fault: &str) -> Option<Ou
 
 fn assert_race(period: usize, bugs: [&str; 2], fault: &str, shows: &str) {
     let Some(outcome) = check_race(period, bugs, fault) else { return };
-    outcome.assert(1, &["Finding 1: runs without a fault differ in", "fault: none", shows]);
+    outcome.assert(
+        1,
+        &["Finding 1: a race makes runs without a fault differ in", "fault: none", shows],
+    );
 }
 
 #[test]
@@ -25,6 +28,17 @@ fn an_edit_that_some_reference_runs_miss_is_a_finding() {
 #[test]
 fn a_race_that_the_reference_runs_do_not_show_is_a_finding() {
     assert_race(7, ["", "extra-pod"], LATE_FAULTS, "+   count: 3");
+}
+
+#[test]
+fn a_race_that_skips_the_write_of_a_fault_is_no_pass() {
+    let fault = "step 2: 500 for patch configmaps";
+    assert_race(4, ["", "misses-edit"], fault, "+   /data/title: \"Blog\"");
+}
+
+#[test]
+fn a_password_that_only_some_runs_replace_is_a_finding() {
+    assert_race(3, ["", "rotates-password"], "none", "<a new random value>");
 }
 
 #[test]
@@ -41,6 +55,14 @@ fn a_command_that_some_runs_skip_is_a_finding() {
 fn a_choice_between_two_values_passes() {
     let Some(outcome) = check_race(7, ["east", "west"], LATE_FAULTS) else { return };
     outcome.assert(0, &["Website default/blog /status/zone"]);
+}
+
+#[test]
+fn a_value_that_only_has_another_place_passes() {
+    for bugs in [["a-leads", "b-leads"], ["random-ids"; 2]] {
+        let Some(outcome) = check_race(3, bugs, "none") else { return };
+        outcome.assert(0, &["Website default/blog /status/members/"]);
+    }
 }
 
 #[test]

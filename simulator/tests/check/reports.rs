@@ -59,12 +59,18 @@ fn each_failed_connection_is_named_and_those_of_the_start_allow_a_pass() {
 
 #[test]
 fn a_connection_that_a_step_needs_is_no_pass_unless_it_is_ignored() {
-    let Some(outcome) = check_fault(Python, "needs-database", "none", &[]) else { return };
+    let Some(outcome) = check_fault(Python, "needs-database", ONE_FAULT, &[]) else { return };
     outcome.assert(5, &["UNDECIDED  the controller could not connect to database.test"]);
     let options = ["--ignore-connection", "database.test"];
-    check_fault(Python, "needs-database", "none", &options)
+    check_fault(Python, "needs-database", ONE_FAULT, &options)
         .unwrap()
         .assert(0, &["  database.test"]);
+}
+
+#[test]
+fn a_sidecar_that_does_not_run_is_no_pass() {
+    let Some(outcome) = check_fault(Python, "needs-sidecar", ONE_FAULT, &[]) else { return };
+    outcome.assert(5, &["UNDECIDED  the controller could not connect to pod-ip:9000"]);
 }
 
 #[test]

@@ -17,8 +17,8 @@ use tokio::net::UdpSocket;
 const TCP_SYN: u8 = 0x02;
 const TCP_RST: u8 = 0x04;
 const TCP_ACK: u8 = 0x10;
-/// A program may dial without end.
-const MAX_FAILED_CONNECTIONS: usize = 100;
+/// Stands for the address of the controller's pod, which differs between trials.
+const POD_ADDRESS: &str = "pod-ip";
 
 /// Sets up the network namespace of the calling thread.
 pub(crate) fn set_up_loopback() -> io::Result<()> {
@@ -49,6 +49,8 @@ fn has_ipv6() -> bool {
 pub(crate) struct FailedConnections {
     pub(crate) before_steps: BTreeSet<String>,
     pub(crate) during_steps: BTreeSet<String>,
+    /// The ports of its own pod that have answered. They fail while the program restarts, unlike those of a sidecar.
+    pub(crate) own_ports: BTreeSet<String>,
 }
 
 pub(crate) struct ConnectionMonitor {
@@ -87,11 +89,11 @@ impl ConnectionMonitor {
                 address = self.read_handshake(self.ipv6_handshakes.as_ref()) => address,
                 name = self.answer_query() => name,
             };
-            let FailedConnections { before_steps, during_steps } = &mut *self.failed.borrow_mut();
+            let FailedConnections { before_steps, during_steps, .. } =
+                &mut *self.failed.borrow_mut();
             let known = if self.have_steps_begun.get() { during_steps } else { before_steps };
             match failed {
-                Ok(failed) if known.len() < MAX_FAILED_CONNECTIONS => known.extend(failed),
-                Ok(_) => {}
+                Ok(failed) => known.extend(failed),
                 Err(error) => return error,
             }
         }
@@ -112,19 +114,24 @@ impl ConnectionMonitor {
         let (_, source) = socket.recv_from(&mut packet).await?;
         // Only an IPv4 packet is delivered with its IP header.
         let header_length = if source.is_ipv4() { usize::from(packet[0] & 0x0f) * 4 } else { 0 };
-        Ok(self.failed_address(source.ip(), &packet[header_length..]).map(|it| it.to_string()))
+        Ok(self.failed_address(source.ip(), &packet[header_length..]))
     }
 
     /// Returns the sender of a TCP segment, if the segment answers a connection to an unreachable address.
-    fn failed_address(&self, ip: IpAddr, tcp: &[u8]) -> Option<SocketAddr> {
+    fn failed_address(&self, ip: IpAddr, tcp: &[u8]) -> Option<String> {
         let sender = SocketAddr::new(ip, u16::from_be_bytes([tcp[0], tcp[1]]));
         let (api_server, pod_ip) = self.served;
-        let is_served = sender == api_server.into() || ip == pod_ip;
         // Only the refusal of a connection has the sequence number 0.
         let is_refused = tcp[13] == TCP_RST | TCP_ACK && tcp[4..8] == [0; 4];
+        let is_accepted = tcp[13] == TCP_SYN | TCP_ACK;
+        if ip == pod_ip {
+            let address = format!("{POD_ADDRESS}:{}", sender.port());
+            self.failed.borrow_mut().own_ports.extend(is_accepted.then(|| address.clone()));
+            return is_refused.then_some(address);
+        }
         // A program that listens on all addresses accepts its own connections to other hosts.
-        let is_misdirected = tcp[13] == TCP_SYN | TCP_ACK && !ip.is_loopback();
-        ((is_refused || is_misdirected) && !is_served).then_some(sender)
+        let is_misdirected = is_accepted && !ip.is_loopback();
+        ((is_refused || is_misdirected) && sender != api_server.into()).then(|| sender.to_string())
     }
 }
 

@@ -1,6 +1,6 @@
 //! JUnit XML: one failed test case for each finding. Without a finding, the only case is the verdict.
 
-use super::{Finding, Report};
+use super::Report;
 use crate::markup::{escape_markup, write_test_case};
 
 impl Report {
@@ -10,7 +10,8 @@ impl Report {
             let name = format!("finding {number}: {}", finding.summary);
             write_test_case(&mut cases, &self.controller, &name, 0.0, Some(&finding.to_text()));
         }
-        let alarms: String = self.unconfirmed.iter().map(Finding::to_text).collect();
+        let alarms = self.numbered_alarms().skip(self.findings.len());
+        let alarms: String = alarms.map(|(name, it)| format!("{name}: {}", it.to_text())).collect();
         let failure = self.reason.as_ref().map(|why| format!("undecided: {why}\n{alarms}"));
         if self.findings.is_empty() {
             write_test_case(
@@ -21,8 +22,8 @@ impl Report {
                 failure.as_deref(),
             );
         }
-        let output =
-            [self.setting().join("\n"), self.notes_to_text(), self.verdict_line()].join("\n");
+        let output = [self.setting().join("\n"), alarms, self.notes_to_text(), self.verdict_line()]
+            .join("\n");
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" tests=\"{}\" \
              failures=\"{}\" time=\"{:.3}\">\n{cases}    <system-out>{}</system-out>\n  </testsuite>\n</testsuites>\n",

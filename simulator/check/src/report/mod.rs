@@ -12,7 +12,7 @@ use std::{
 };
 
 use serde::Serialize;
-use simulator_kubernetes::object::Meta;
+use simulator_kubernetes::{object::Meta, search::excerpt};
 
 pub(crate) use self::notes::Notes;
 use crate::{
@@ -66,13 +66,14 @@ pub(crate) enum Undecided {
     #[error("no fault was injected")]
     NoFaultInjected,
     #[error(
-        "a trial went wrong, but too rarely to confirm it. Look for a race in the alarm above, or add --ignore if the difference is harmless"
+        "a trial failed or differed from the reference, but too rarely to confirm it. This is probably a race: see the unconfirmed alarms"
     )]
     UnconfirmedAlarm,
     #[error(
-        "the controller could not connect to {0}, so the steps did not test the code behind it. If that code does not matter, add --ignore-connection {0}"
+        "the controller could not connect to {}, so the code behind that was not tested. The check has no network: choose steps that need none, or add --ignore-connection for each address that does not matter",
+        excerpt(&.0.join(", "), None)
     )]
-    FailedConnection(String),
+    FailedConnections(Vec<String>),
 }
 
 #[derive(Serialize)]
@@ -193,8 +194,12 @@ impl Report {
         let denied = self.notes.lacks_permission.then_some(Undecided::Denied);
         let not_modelled = (!self.notes.not_modelled.is_empty()).then_some(Undecided::NotModelled);
         let is_ignored = |it: &str| options.ignore_connection.iter().any(|text| it.contains(text));
-        let unreachable = self.notes.needed_connections().find(|it| !is_ignored(it));
-        let unreachable = unreachable.cloned().map(Undecided::FailedConnection);
+        let unreachable = self.notes.needed_connections().filter(|it| !is_ignored(it)).cloned();
+        let unreachable = Some(Vec::from_iter(unreachable)).filter(|it| !it.is_empty());
+        // A failed connection is the likely reason why a controller has done nothing.
+        let undecided =
+            undecided.filter(|it| unreachable.is_none() || !matches!(it, Undecided::DidNothing));
+        let unreachable = unreachable.map(Undecided::FailedConnections);
         let reason = undecided.or(unconfirmed).or(denied).or(not_modelled).or(unreachable);
         (self.verdict, self.reason) = match reason {
             _ if !self.findings.is_empty() => (Verdict::Fail, None),

@@ -10,7 +10,7 @@ use crate::{pod::FailedConnections, trial::TrialResult};
 #[derive(Default, Serialize)]
 pub(crate) struct Notes {
     failed_connections: BTreeSet<String>,
-    /// The connections that failed in reference runs.
+    /// The connections that failed in reference runs, and the ports that answered in any trial.
     #[serde(skip)]
     plain_connections: FailedConnections,
     denied_requests: BTreeSet<String>,
@@ -27,9 +27,11 @@ pub(crate) struct Notes {
 
 impl Notes {
     pub(crate) fn add_trial(&mut self, result: &TrialResult, is_reference: bool) {
-        let (record, FailedConnections { before_steps, during_steps }) =
+        let (record, FailedConnections { before_steps, during_steps, own_ports }) =
             (&result.record, &result.failed_connections);
         self.failed_connections.extend(before_steps.union(during_steps).cloned());
+        self.plain_connections.own_ports.extend(own_ports.clone());
+        self.failed_connections.retain(|it| !self.plain_connections.own_ports.contains(it));
         if is_reference {
             self.plain_connections.before_steps.extend(before_steps.clone());
             self.plain_connections.during_steps.extend(during_steps.clone());
@@ -42,7 +44,7 @@ impl Notes {
 
     /// Returns the failed connections, except for those that the controller tries only when it starts.
     pub(super) fn needed_connections(&self) -> impl Iterator<Item = &String> {
-        let FailedConnections { before_steps, during_steps } = &self.plain_connections;
+        let FailedConnections { before_steps, during_steps, .. } = &self.plain_connections;
         let all = self.failed_connections.iter();
         all.filter(|it| during_steps.contains(*it) || !before_steps.contains(*it))
     }
@@ -79,7 +81,7 @@ impl Notes {
             ),
             ("Not installed, because no CRD defines their kind", self.skipped_objects.clone()),
             ("Names and fields that vary without a fault", self.varying_fields.clone()),
-            ("Faults that found no occasion", self.missed_faults.clone()),
+            ("Faults that were not triggered", self.missed_faults.clone()),
             ("Differences that are usually harmless", minor.collect()),
         ];
         sections.retain(|(_, lines): &(_, Vec<String>)| !lines.is_empty());

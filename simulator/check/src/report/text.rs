@@ -14,7 +14,7 @@ impl Finding {
         let heading = match self.fault {
             _ if !is_diff => "details",
             Some(_) => "difference (- only without the fault, + only with it)",
-            None => "difference (- in the first run, + in another)",
+            None => "difference (- in the first run, + in the run whose writes and log follow)",
         };
         let mut sections = vec![
             ("fault", vec![self.fault.clone().unwrap_or_else(plain)]),

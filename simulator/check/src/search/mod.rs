@@ -5,13 +5,14 @@ mod evidence;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::replace,
     num::NonZero,
     sync::atomic::Ordering::Relaxed,
     thread,
 };
 
 use simulator_kubernetes::search::{
-    FaultInPlan, PlannedFault, Reference, RunFailure, RunRecord, plan_faults,
+    COMMAND_KIND, FaultInPlan, PlannedFault, Reference, RunFailure, RunRecord, plan_faults,
 };
 
 use self::batch::BatchRunner;
@@ -28,6 +29,7 @@ const REFERENCE_RUNS: usize = 3;
 /// Each round repeats every alarm that is not yet confirmed, with its fault and without it.
 const ROUNDS: usize = 4;
 const TRIALS_PER_ROUND: usize = 3;
+const REPETITIONS: usize = ROUNDS * TRIALS_PER_ROUND;
 /// Trials in real time mostly wait.
 const REAL_TIME_JOBS: usize = 16;
 
@@ -39,6 +41,8 @@ struct Search<'a> {
     report: Report,
     /// The reference runs and the controls.
     plain_trials: Vec<TrialResult>,
+    /// The steps that a trial has ended in a new way without a fault, each with whether controls have followed.
+    surprising_steps: BTreeMap<usize, bool>,
     trials_by_fault: BTreeMap<PlannedFault, Vec<TrialResult>>,
 }
 
@@ -49,10 +53,18 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = if runner.real_time_reason.is_some() { REAL_TIME_JOBS } else { cores + 1 };
     let batches = BatchRunner::new(runner, options.jobs.map_or(jobs, usize::from));
-    let (reference, plain_trials, trials_by_fault) = Default::default();
+    let (reference, plain_trials, surprising_steps, trials_by_fault) = Default::default();
     let report = Report::new(options, runner);
-    let mut search =
-        Search { options, runner, batches, reference, report, plain_trials, trials_by_fault };
+    let mut search = Search {
+        options,
+        runner,
+        batches,
+        reference,
+        report,
+        plain_trials,
+        surprising_steps,
+        trials_by_fault,
+    };
     let undecided = search.run()?;
     let Search { batches, mut report, reference, .. } = search;
     report.notes = batches.notes.into_inner();
@@ -83,17 +95,8 @@ impl Search<'_> {
         plan.retain(|it| it.fault.first_step() <= deletion);
         let example = plan.get(plan.len() / 2).map(|it| it.fault.to_string()).unwrap_or_default();
         plan.retain(|it| filter != NO_FAULT && it.fault.to_string().contains(filter));
-        // Trials shorten their steps, so only runs that do the same can tell a race from a timer.
-        if let Some(last) = plan.iter().map(|it| it.fault.last_step()).max() {
-            self.learn_from(self.batches.run_controls(&[last; REFERENCE_RUNS], &self.reference)?);
-        }
         self.try_faults(&plan)?;
-        // The command that repeats a finding names one fault, and the finding may depend on a race.
-        if let Some(named) = plan.iter().find(|it| it.fault.to_string() == filter)
-            && self.group_alarms().is_empty()
-        {
-            self.run_faults("repetitions", &[&named.fault; ROUNDS * TRIALS_PER_ROUND])?;
-        }
+        self.repeat_selection(&plan, filter)?;
         self.repeat_alarms()?;
         self.report_alarms();
         Ok(match self.report.faults_injected {
@@ -105,6 +108,19 @@ impl Search<'_> {
             0 => Some(Undecided::NoFaultInjected),
             _ => None,
         })
+    }
+
+    /// The command that repeats a finding names one fault or none, and the finding may depend on a race.
+    fn repeat_selection(&mut self, plan: &[FaultInPlan], filter: &str) -> Result<(), CheckError> {
+        let named = plan.iter().find(|it| it.fault.to_string() == filter);
+        if (named.is_none() && filter != NO_FAULT) || !self.group_alarms().is_empty() {
+            return Ok(());
+        }
+        match named {
+            Some(it) => self.run_faults("repetitions", &[&it.fault; REPETITIONS])?,
+            None => self.learn_from(self.batches.run_references(REPETITIONS)?),
+        }
+        Ok(())
     }
 
     /// Adds runs without a fault to the reference.
@@ -157,7 +173,12 @@ impl Search<'_> {
     }
 
     fn check_ignored_kinds(&self, record: &RunRecord) -> Result<(), CheckError> {
-        match self.options.ignore.iter().find(|(kind, _)| !record.kinds.contains(kind)) {
+        match self
+            .options
+            .ignore
+            .iter()
+            .find(|(kind, _)| kind != COMMAND_KIND && !record.kinds.contains(kind))
+        {
             Some((kind, _)) => Err(CheckError::UnknownIgnoredKind(kind.clone())),
             None => Ok(()),
         }
@@ -189,6 +210,7 @@ impl Search<'_> {
             for (step, record) in result.record.steps.range(..end) {
                 if !self.reference.allows(*step, record, None) {
                     self.reference.learn(*step, record);
+                    self.surprising_steps.entry(*step).or_default();
                 }
             }
             self.trials_by_fault.entry(fault.clone()).or_default().push(result);
@@ -234,13 +256,24 @@ impl Search<'_> {
         for _ in 0..ROUNDS {
             let step_under_test =
                 |it: Alarm| it.fault.as_ref().map_or(it.step, PlannedFault::last_step);
-            let steps: BTreeSet<usize> =
+            let mut steps: BTreeSet<usize> =
                 self.unconfirmed_alarms().into_iter().map(step_under_test).collect();
+            // Trials shorten their steps, so only runs that do the same can tell a race from a timer.
+            let surprises = self.surprising_steps.iter_mut();
+            steps.extend(
+                surprises.filter_map(|(step, is_done)| (!replace(is_done, true)).then_some(*step)),
+            );
             if steps.is_empty() {
                 break;
             }
             let steps = Vec::from_iter(steps).repeat(TRIALS_PER_ROUND);
-            self.learn_from(self.batches.run_controls(&steps, &self.reference)?);
+            let controls = self.batches.run_controls(&steps, &self.reference)?;
+            for (step, record) in controls.iter().flat_map(|it| &it.record.steps) {
+                if !self.reference.allows(*step, record, None) {
+                    self.surprising_steps.entry(*step).or_insert(steps.contains(step));
+                }
+            }
+            self.learn_from(controls);
             let faults: BTreeSet<PlannedFault> =
                 self.unconfirmed_alarms().into_iter().filter_map(|it| it.fault).collect();
             self.run_faults("repetitions", &Vec::from_iter(&faults).repeat(TRIALS_PER_ROUND))?;

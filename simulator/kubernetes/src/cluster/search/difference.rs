@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+const MAX_SHOWN_CHARACTERS: usize = 200;
+const CHARACTERS_BEFORE_DIFFERENCE: usize = 60;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
     /// The objects, once the step has settled.
@@ -49,17 +52,49 @@ pub fn format_differences<'a>(
     differences: impl IntoIterator<Item = &'a Difference>,
 ) -> Vec<String> {
     let (mut lines, mut heading) = (Vec::new(), None);
-    for Difference { object, field, expected, actual, .. } in differences {
+    for Difference { object: whole_name, field, expected, actual, .. } in differences {
+        let object = excerpt(whole_name, None);
         let Some(field) = field else {
             lines.push(format!("{} {object}", if actual.is_some() { '+' } else { '-' }));
             heading = None;
             continue;
         };
-        if heading.replace(object) != Some(object) {
+        if heading.replace(whole_name) != Some(whole_name) {
             lines.push(format!("  {object}"));
         }
-        lines.extend(expected.iter().map(|value| format!("-   {field}: {value}")));
-        lines.extend(actual.iter().map(|value| format!("+   {field}: {value}")));
+        for (sign, value, other) in [('-', expected, actual), ('+', actual, expected)] {
+            let value = value.as_ref().map(|it| excerpt(it, other.as_deref()));
+            lines.extend(value.map(|it| format!("{sign}   {field}: {it}")));
+        }
     }
     lines
+}
+
+/// Returns one short line of `text`, around its first difference from `other`.
+#[must_use]
+pub fn excerpt(text: &str, other: Option<&str>) -> String {
+    let length = text.chars().count();
+    let equal = text.chars().zip(other.unwrap_or_default().chars()).take_while(|(a, b)| a == b);
+    let start = equal.count().saturating_sub(CHARACTERS_BEFORE_DIFFERENCE);
+    let start = start.min(length.saturating_sub(MAX_SHOWN_CHARACTERS));
+    let shown: String = text.chars().skip(start).take(MAX_SHOWN_CHARACTERS).collect();
+    let [before, after] =
+        [start > 0, start + MAX_SHOWN_CHARACTERS < length].map(|it| if it { "..." } else { "" });
+    format!("{before}{}{after}", shown.replace('\n', "\\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_value_is_shown_around_its_difference() {
+        let [old, new] = ["old", "new"].map(|it| format!("{0}{it}\n{0}", "é".repeat(5_000)));
+        let shown = excerpt(&old, Some(&new));
+        assert!(
+            shown.starts_with("...é") && shown.contains("éold\\né") && shown.len() < 500,
+            "{shown}"
+        );
+        assert_eq!(excerpt("short", Some("shorter")), "short");
+    }
 }

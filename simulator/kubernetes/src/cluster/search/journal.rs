@@ -37,6 +37,8 @@ pub(super) struct Journal {
     pub(super) last_activity: Instant,
     /// The UIDs of the objects that the controller has created after step 0.
     pub(super) created: BTreeSet<String>,
+    /// The resource versions of the step's heartbeats.
+    pub(super) heartbeats: BTreeSet<String>,
     pub(super) not_modelled: BTreeSet<String>,
     pub(super) unknown_resources: BTreeSet<String>,
     pub(super) lacks_permission: bool,
@@ -74,6 +76,7 @@ impl Journal {
             total_writes: 0,
             last_activity: Instant::now(),
             created,
+            heartbeats: BTreeSet::new(),
             not_modelled,
             unknown_resources,
             lacks_permission: false,
@@ -88,6 +91,7 @@ impl Journal {
     pub(super) fn begin_step(&mut self, step: usize) {
         (self.step, self.step_start) = (step, Instant::now());
         (self.log.writes, self.log.commands, self.lines, self.fault_line) = Default::default();
+        self.heartbeats.clear();
         self.record_activity();
     }
 
@@ -155,6 +159,7 @@ impl Journal {
         if heartbeats < compared.len() || (heartbeats > 0 && !self.log.writes.contains(call)) {
             return self.record_write(call, line);
         }
+        self.heartbeats.extend(compared.iter().map(|it| it.object.resource_version().to_owned()));
         self.idle.all += 1;
         self.idle.writes += usize::from(call.verb.is_write() && others.is_empty());
         self.idle.last = line;

@@ -18,11 +18,12 @@ mod trial;
 
 pub(super) use self::process::{ControllerProcess, Delivery};
 pub use self::{
-    difference::{Check, Difference, MinorDifference, format_differences},
+    difference::{Check, Difference, MinorDifference, excerpt, format_differences},
     fault::PlannedFault,
     invariant::Invariant,
     plan::{FaultInPlan, plan_faults},
     record::{RunFailure, RunRecord, StepError, StepRecord},
     reference::Reference,
+    snapshot::COMMAND_KIND,
     trial::{ControllerExit, Focus, Rules, Subject, Trial},
 };

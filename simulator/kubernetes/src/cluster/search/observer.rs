@@ -65,6 +65,9 @@ impl Observer {
         let mut changes = api.changes_since(std::mem::replace(&mut self.revision, api.revision()));
         changes.retain(|it| is_compared(it.resource_id(), &it.object));
         changes.iter().for_each(|change| self.record_change(change));
+        if changes.iter().any(|it| !journal.heartbeats.contains(it.object.resource_version())) {
+            self.last_change = Instant::now();
+        }
         if journal.log.writes.is_empty() {
             self.edited_resources.clone_from(&self.changed_resources);
         }
@@ -74,7 +77,6 @@ impl Observer {
     }
 
     fn record_change(&mut self, change: &ObjectChange) {
-        self.last_change = Instant::now();
         self.changed_resources.insert(plural_of(change).to_owned());
         let (object, is_new) = (&change.object, change.previous.is_none());
         if is_new {
@@ -113,6 +115,7 @@ impl Observer {
         for texts in [&mut log.commands, &mut log.deleted] {
             *texts = texts.iter().map(|it| state.names.mask_any_name(it)).collect();
         }
+        log.commands.retain(|it| !context.ignores_command(it));
         let remaining = state.objects.iter().filter(|it| {
             // Deleting a CRD would delete the objects of other users too.
             let is_kept = it.object["kind"] == "CustomResourceDefinition";

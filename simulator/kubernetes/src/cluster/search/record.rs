@@ -40,8 +40,9 @@ impl RunRecord {
     pub fn first_disturbed_step(&self, fault: Option<&PlannedFault>) -> usize {
         match fault {
             Some(fault) if self.has_fault_occurred => fault.last_step(),
+            // A race may be the reason that the controller has not made the write.
+            None | Some(PlannedFault::AtWrite(..)) => usize::MAX,
             Some(fault) => fault.first_step(),
-            None => usize::MAX,
         }
     }
 }

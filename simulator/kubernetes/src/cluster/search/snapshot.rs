@@ -17,6 +17,9 @@ const BUILT_IN_MANAGERS: [&str; 4] =
 /// The field that says in which step an object was created. It reveals an object that only one run has recreated.
 pub(super) const CREATION_FIELD: &str = "/metadata/uid";
 
+/// Takes the place of a kind in a rule that ignores the commands with some text.
+pub const COMMAND_KIND: &str = "exec";
+
 pub(super) struct SnapshotContext<'a> {
     /// The revision at which the controller started.
     pub(super) first_revision: u64,
@@ -32,6 +35,10 @@ impl SnapshotContext<'_> {
     pub(super) fn ignores_object(&self, key: &str) -> bool {
         let kind = key.split(' ').next().unwrap_or_default();
         self.ignored.iter().any(|(ignored, path)| ignored == kind && path.is_empty())
+    }
+
+    pub(super) fn ignores_command(&self, command: &str) -> bool {
+        self.ignored.iter().any(|(kind, text)| kind == COMMAND_KIND && command.contains(text))
     }
 }
 

@@ -25,18 +25,27 @@ enum Argument {
     Varying(AllowedValues),
 }
 
+/// A command that only some samples have run.
+struct RareCommand<'a> {
+    text: &'a str,
+    arguments: Vec<String>,
+    /// The words of each argument.
+    words: Vec<BTreeSet<String>>,
+}
+
 impl CommandPatterns {
     pub(super) fn learn(samples: &[&Commands]) -> Self {
         let all_have = |it: &&String| samples.iter().all(|run| run.contains(*it));
-        let stable = samples[0].iter().filter(all_have).cloned().collect();
+        let stable: Commands = samples[0].iter().filter(all_have).cloned().collect();
+        let rare = samples.iter().map(|it| it.iter().filter(|it| !stable.contains(*it)));
+        let samples: Vec<Vec<_>> =
+            rare.map(|run| run.map(|it| RareCommand::new(it)).collect()).collect();
         let mut known = Self { stable, patterns: Vec::new() };
-        for sample in samples {
-            for command in *sample {
-                if !known.covers(command) {
-                    let others = samples.iter();
-                    let counterparts =
-                        others.filter_map(|it| find_counterpart(command, sample, it));
-                    known.patterns.push(Pattern::learn(command, counterparts));
+        for sample in &samples {
+            for command in sample {
+                if !known.patterns.iter().any(|it| it.matches(&command.arguments)) {
+                    let others = samples.iter().filter_map(|it| command.counterpart(sample, it));
+                    known.patterns.push(Pattern::learn(&others.collect::<Vec<_>>()));
                 }
             }
         }
@@ -65,16 +74,17 @@ impl CommandPatterns {
 }
 
 impl Pattern {
-    fn learn<'a>(command: &str, counterparts: impl Iterator<Item = &'a String>) -> Self {
-        let counterparts: Vec<_> = counterparts.map(|it| split_arguments(it)).collect();
+    fn learn(commands: &[&RareCommand]) -> Self {
         let learn = |(index, text): (usize, &str)| {
-            let values: Vec<_> = counterparts.iter().map(|it| vec![Some(&it[index])]).collect();
+            let values: Vec<_> =
+                commands.iter().map(|it| vec![Some(&it.arguments[index])]).collect();
             match AllowedValues::learn(&values) {
                 Some(allowed) => (allowed.describe(), Argument::Varying(allowed)),
-                None => (text.to_owned(), Argument::Fixed(counterparts[0][index].clone())),
+                None => (text.to_owned(), Argument::Fixed(commands[0].arguments[index].clone())),
             }
         };
-        let (texts, arguments): (Vec<_>, _) = command.split(' ').enumerate().map(learn).unzip();
+        let (texts, arguments): (Vec<_>, _) =
+            commands[0].text.split(' ').enumerate().map(learn).unzip();
         Self { description: texts.join(" "), arguments }
     }
 
@@ -92,17 +102,28 @@ fn split_arguments(command: &str) -> Vec<String> {
     command.split(' ').map(|it| Value::from(it).to_string()).collect()
 }
 
-/// Returns the command of the run `other` that corresponds to one of the run `own`.
-fn find_counterpart<'a>(command: &str, own: &Commands, other: &'a Commands) -> Option<&'a String> {
-    let arguments = split_arguments(command);
-    let similarity = |it: &'a String| {
-        let others = Some(split_arguments(it)).filter(|it| it.len() == arguments.len())?;
-        let pairs = || arguments.iter().zip(&others);
-        let shared_words = pairs().map(|(a, b)| words(a).intersection(&words(b)).count());
-        Some(((shared_words.sum::<usize>(), pairs().filter(|(a, b)| a == b).count()), it))
-    };
-    let closest = || other.difference(own).filter_map(|it| similarity(other.get(it)?)).max();
-    other.get(command).or_else(|| Some(closest()?.1))
+impl<'a> RareCommand<'a> {
+    fn new(text: &'a str) -> Self {
+        let arguments = split_arguments(text);
+        Self { text, words: arguments.iter().map(|it| words(it)).collect(), arguments }
+    }
+
+    /// Returns the command of the run `other` that is most like this one, unless it is more like another one of `own`.
+    fn counterpart<'b>(&self, own: &[Self], other: &'b [Self]) -> Option<&'b Self> {
+        let closest = other.iter().max_by_key(|it| self.similarity(it))?;
+        let similarity = self.similarity(closest)?;
+        own.iter().all(|it| it.similarity(closest) <= Some(similarity)).then_some(closest)
+    }
+
+    /// Returns the numbers of equal arguments and of shared words, if the commands have the same length.
+    fn similarity(&self, other: &Self) -> Option<(usize, usize)> {
+        (self.arguments.len() == other.arguments.len()).then(|| {
+            let equal = self.arguments.iter().zip(&other.arguments).filter(|(a, b)| a == b);
+            let shared =
+                self.words.iter().zip(&other.words).map(|(a, b)| a.intersection(b).count());
+            (equal.count(), shared.sum())
+        })
+    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ptr,
     sync::Arc,
 };
 
@@ -32,6 +33,8 @@ pub(super) struct StepComparison<'a> {
     pub(super) step: usize,
     pub(super) actual: &'a StepRecord,
     pub(super) fault: Option<&'a PlannedFault>,
+    /// The objects of the trial and the samples, after this step and those just before it.
+    pub(super) groups: BTreeMap<*const StepRecord, ObjectsByKey<'a>>,
 }
 
 pub(super) fn difference(check: Check, object: &str, field: Option<&str>) -> Difference {
@@ -41,17 +44,16 @@ pub(super) fn difference(check: Check, object: &str, field: Option<&str>) -> Dif
 
 impl StepComparison<'_> {
     pub(super) fn differences(&self) -> Vec<Difference> {
-        let names = &self.reference.names;
-        let actual = names.group(&self.actual.state);
-        let samples: Vec<_> = self.samples.iter().map(|it| names.group(&it.state)).collect();
+        let actual = self.objects_of(self.actual);
+        let samples: Vec<_> = self.samples.iter().map(|it| self.objects_of(it)).collect();
         let keys: BTreeSet<&str> = actual.keys().chain(samples[0].keys()).copied().collect();
         let mut differences = Vec::new();
         for key in keys {
             let expected: Vec<_> = samples.iter().map(|it| objects_at(it, key)).collect();
-            differences.extend(self.compare_objects(key, &expected, objects_at(&actual, key)));
+            differences.extend(self.compare_objects(key, &expected, objects_at(actual, key)));
         }
         if !self.has_missed_step() {
-            let churn = self.compare_churn(&actual, &differences);
+            let churn = self.compare_churn(actual, &differences);
             differences.extend(churn);
             differences.extend(self.compare_commands());
         }
@@ -74,7 +76,7 @@ impl StepComparison<'_> {
         actual: &[&CapturedObject],
     ) -> Vec<Difference> {
         let Some(expected) = samples.iter().find(|it| it.len() == actual.len()) else {
-            let is_new = !self.is_inherited(|record| self.objects_in(record, key).count());
+            let is_new = !self.is_inherited(|record| self.objects_in(record, key).len());
             return is_new
                 .then(|| self.describe_count(key, samples[0], actual))
                 .into_iter()
@@ -121,21 +123,21 @@ impl StepComparison<'_> {
         differences
     }
 
-    pub(super) fn objects_in<'a>(
-        &'a self,
-        record: &'a StepRecord,
-        key: &'a str,
-    ) -> impl Iterator<Item = &'a CapturedObject> {
-        record.state.objects.iter().filter(move |it| self.reference.names.mask_key(&it.key) == key)
+    pub(super) fn objects_of(&self, record: &StepRecord) -> &ObjectsByKey<'_> {
+        &self.groups[&ptr::from_ref(record)]
     }
 
-    pub(super) fn values_in<'a>(
-        &'a self,
-        record: &'a StepRecord,
-        key: &'a str,
+    pub(super) fn objects_in(&self, record: &StepRecord, key: &str) -> &[&CapturedObject] {
+        objects_at(self.objects_of(record), key)
+    }
+
+    pub(super) fn values_in(
+        &self,
+        record: &StepRecord,
+        key: &str,
         path: &str,
-    ) -> Vec<Option<&'a String>> {
-        sorted_values(self.objects_in(record, key).map(CapturedObject::fields), path)
+    ) -> Vec<Option<&String>> {
+        sorted_values(self.objects_in(record, key).iter().map(|it| it.fields()), path)
     }
 
     /// Whether the step has changed a property neither in the trial nor in any sample. If it differs, it did so before
@@ -207,34 +209,20 @@ impl StepComparison<'_> {
 
     /// A random value, such as a password, has to change in the same steps as in the samples.
     fn compare_random_value(&self, key: &str, path: &str) -> Option<Difference> {
-        let is_replaced = |record: &StepRecord| {
-            let (before, now) = (record.previous.as_deref()?, record);
-            match [before, now]
-                .map(|it| self.values_in(it, key, path))
-                .each_ref()
-                .map(Vec::as_slice)
-            {
-                [[Some(before)], [Some(now)]] => Some(before != now),
-                _ => None,
-            }
-        };
-        let actual = is_replaced(self.actual).filter(|_| path != CREATION_FIELD)?;
+        let actual = self.is_replaced(self.actual, key, path).filter(|_| path != CREATION_FIELD)?;
         // A status may record each reconcile.
         let differs = !(actual && path.starts_with("/status/"))
-            && self.samples.iter().all(|it| is_replaced(it) == Some(!actual));
-        let show = |is_replaced| {
-            let text = if is_replaced {
-                "<a new random value>"
-            } else {
-                "<the random value from the step before>"
-            };
-            Some(text.to_owned())
-        };
-        differs.then(|| Difference {
-            expected: show(!actual),
-            actual: show(actual),
-            ..difference(Check::State, key, Some(path))
-        })
+            && self.samples.iter().all(|it| self.is_replaced(it, key, path) == Some(!actual));
+        differs.then(|| describe_replacement(key, path, actual))
+    }
+
+    /// Whether the step has changed a field. `None` unless exactly one object has it before and after the step.
+    pub(super) fn is_replaced(&self, record: &StepRecord, key: &str, path: &str) -> Option<bool> {
+        let values = [record.previous.as_deref()?, record].map(|it| self.values_in(it, key, path));
+        match values.each_ref().map(Vec::as_slice) {
+            [[Some(before)], [Some(now)]] => Some(before != now),
+            _ => None,
+        }
     }
 
     fn masked_churn<'a>(&'a self, record: &'a StepRecord) -> BTreeMap<&'a str, CreateDeleteCounts> {
@@ -275,6 +263,16 @@ impl StepComparison<'_> {
         };
         self.masked_churn(self.actual).into_iter().filter_map(compare).collect()
     }
+}
+
+pub(super) fn describe_replacement(key: &str, path: &str, is_replaced: bool) -> Difference {
+    let show = |is_new| {
+        let text =
+            if is_new { "a new random value" } else { "the random value from the step before" };
+        Some(format!("<{text}>"))
+    };
+    let (expected, actual) = (show(!is_replaced), show(is_replaced));
+    Difference { expected, actual, ..difference(Check::State, key, Some(path)) }
 }
 
 /// Whether `path` is in a condition that is `False` on one side, and absent on the other.

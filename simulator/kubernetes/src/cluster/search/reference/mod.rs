@@ -9,6 +9,7 @@ mod variation;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ptr,
     sync::{Arc, OnceLock},
 };
 
@@ -21,6 +22,9 @@ use self::{
 use super::{
     difference::Difference, fault::PlannedFault, record::StepRecord, snapshot::CapturedObject,
 };
+
+/// A comparison reads its step, and the two before it.
+const COMPARED_STEPS: usize = 3;
 
 /// The results of each step without a fault.
 #[derive(Default)]
@@ -87,7 +91,10 @@ impl Reference {
     ) -> Option<StepComparison<'a>> {
         let samples = self.steps.get(&step)?;
         let (variation, samples) = (self.variation_of(samples), &samples.records);
-        Some(StepComparison { reference: self, samples, variation, step, actual, fault })
+        let runs = samples.iter().map(Arc::as_ref).chain([actual]);
+        let records = runs.flat_map(|it| it.history().take(COMPARED_STEPS));
+        let groups = records.map(|it| (ptr::from_ref(it), self.names.group(&it.state))).collect();
+        Some(StepComparison { reference: self, samples, variation, step, actual, fault, groups })
     }
 
     /// Whether the step has only minor differences.

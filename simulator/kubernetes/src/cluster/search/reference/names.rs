@@ -32,9 +32,8 @@ impl RandomNames {
             words(pattern).count() == words(key).count()
                 && words(pattern).zip(words(key)).all(|(own, it)| own == it || own == RANDOM_WORD)
         };
-        let pattern =
-            self.patterns.iter().find(matches).filter(|_| !self.stable_keys.contains(key));
-        pattern.map_or(key, String::as_str)
+        let pattern = (!self.stable_keys.contains(key)).then(|| self.patterns.iter().find(matches));
+        pattern.flatten().map_or(key, String::as_str)
     }
 
     pub(super) fn group<'a>(&'a self, snapshot: &'a Snapshot) -> ObjectsByKey<'a> {
