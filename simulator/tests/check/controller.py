@@ -30,6 +30,8 @@ OUTCOMES: dict[str, Object] = {
     "west": {"zone": "west"},
     "a-leads": {"members": {"a": {"leader": True}, "b": {"leader": False}}},
     "b-leads": {"members": {"a": {"leader": False}, "b": {"leader": True}}},
+    "one-node": {"nodes": {"node-1": 2}},
+    "two-nodes": {"nodes": {"node-1": 1, "node-2": 1}},
     "random-ids": {"members": [{"id": secrets.token_hex(), "leader": it == 0} for it in range(3)]},
 }
 # The bugs that run a command for each user, and mark all as done after the first.
@@ -107,7 +109,7 @@ class Reconciler:
     def keep_status(self) -> None:
         if self.bug in OUTCOMES and not OUTCOMES[self.bug].keys() <= self.status.keys():
             self.set_status(**OUTCOMES[self.bug])
-        if self.bug == "ages" and "old" not in self.status and age_of(self.site["metadata"]["creationTimestamp"]) > 50:
+        if self.bug == "ages" and "old" not in self.status and age_of(self.site["metadata"]["creationTimestamp"]) > 99:
             self.set_status(old=True)
         if self.bug == "heartbeat" and age_of(self.status.get("synced", "2000-01-01T00:00:00Z")) > 12:
             self.set_status(synced=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"))

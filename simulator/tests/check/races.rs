@@ -1,6 +1,6 @@
 //! Runs without a fault may differ in a choice, but not in whether the controller has done its work.
 
-use super::{Language::Python, Outcome, check_fault};
+use super::{Language::Python, Outcome, check, check_fault};
 
 /// These faults restart no process, and each trial runs step 1 without a fault.
 const LATE_FAULTS: &str = "step 2: 500";
@@ -59,14 +59,15 @@ fn a_choice_between_two_values_passes() {
 
 #[test]
 fn a_value_that_only_has_another_place_passes() {
-    for bugs in [["a-leads", "b-leads"], ["random-ids"; 2]] {
+    for bugs in [["a-leads", "b-leads"], ["random-ids"; 2], ["one-node", "two-nodes"]] {
         let Some(outcome) = check_race(3, bugs, "none") else { return };
-        outcome.assert(0, &["Website default/blog /status/members/"]);
+        outcome.assert(0, &["Website default/blog /status/"]);
     }
 }
 
 #[test]
 fn a_timer_that_only_the_longer_runs_reach_is_no_race() {
-    let Some(outcome) = check_fault(Python, "ages", "step 2: 500", &[]) else { return };
+    let options = ["--quiet-period", "1m", "--fault", "step 2: 500 for patch configmaps"];
+    let Some(outcome) = check(Python, "ages", &options) else { return };
     outcome.assert(0, &["Website default/blog /status/old"]);
 }

@@ -47,11 +47,10 @@ impl StepComparison<'_> {
     }
 
     /// The scheduler picks one of equal nodes at random, and a controller may record or follow that.
-    fn names_node(&self, difference: &Difference) -> bool {
-        let mut nodes =
-            self.objects_of(self.actual).keys().filter_map(|it| it.strip_prefix("Node "));
-        let Difference { object, field, .. } = difference;
-        nodes.any(|node| field.iter().chain([object]).any(|it| it.contains(node)))
+    fn names_node(&self, Difference { object, field, expected, actual, .. }: &Difference) -> bool {
+        let texts = [field, expected, actual].into_iter().flatten().chain([object]);
+        let mut names = texts.flat_map(|it| it.split(['/', ' ', '"']));
+        names.any(|it| !self.objects_in(self.actual, &format!("Node {it}")).is_empty())
     }
 
     fn find_command_races(&self) -> Vec<Difference> {
