@@ -24,8 +24,8 @@ PASSWORD = secrets.token_hex()
 DONE_TOO_EARLY = ("done-too-early", "random-name", "random-at-first", "random-word")
 # The values that a race may leave in the status.
 OUTCOMES: dict[str, Object] = {
-    "ready": {"ready": True},
-    "unready": {"ready": False},
+    "ready": {"site": {"ready": True, "degraded": False}},
+    "unready": {"site": {"ready": False, "degraded": True}},
     "east": {"zone": "east"},
     "west": {"zone": "west"},
     "a-leads": {"members": {"a": {"leader": True}, "b": {"leader": False}}},

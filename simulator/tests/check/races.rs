@@ -43,7 +43,7 @@ fn a_password_that_only_some_runs_replace_is_a_finding() {
 
 #[test]
 fn a_readiness_that_depends_on_the_run_is_a_finding() {
-    assert_race(3, ["ready", "unready"], "none", "/status/ready: false");
+    assert_race(3, ["ready", "unready"], "none", "/status/site/ready: false");
 }
 
 #[test]

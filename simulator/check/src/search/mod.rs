@@ -173,13 +173,9 @@ impl Search<'_> {
     }
 
     fn check_ignored_kinds(&self, record: &RunRecord) -> Result<(), CheckError> {
-        match self
-            .options
-            .ignore
-            .iter()
-            .find(|(kind, _)| kind != COMMAND_KIND && !record.kinds.contains(kind))
-        {
-            Some((kind, _)) => Err(CheckError::UnknownIgnoredKind(kind.clone())),
+        let mut kinds = self.options.ignore.iter().map(|(kind, _)| kind);
+        match kinds.find(|it| *it != COMMAND_KIND && !record.kinds.contains(*it)) {
+            Some(kind) => Err(CheckError::UnknownIgnoredKind(kind.clone())),
             None => Ok(()),
         }
     }

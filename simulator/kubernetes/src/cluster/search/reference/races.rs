@@ -102,11 +102,14 @@ impl StepComparison<'_> {
 
     /// Whether both runs have `value`, or any value, equally often in such fields of all objects of this kind.
     fn has_only_moved(&self, key: &str, path: &str, value: Option<&String>) -> bool {
+        let is_place = |other: &str| {
+            // `ready` and `degraded` trade their values when a run fails.
+            let is_same_field = path.rsplit('/').next() == other.rsplit('/').next();
+            is_like(path, other) && (is_same_field || !is_health(path, [value, None]))
+        };
         self.agree_in(|record| {
             let fields = objects_of_kind(record, key).flat_map(|it| it.fields());
-            fields
-                .filter(|it| is_like(path, it.0) && value.is_none_or(|value| value == it.1))
-                .count()
+            fields.filter(|it| is_place(it.0) && value.is_none_or(|value| value == it.1)).count()
         })
     }
 
