@@ -29,6 +29,9 @@ impl AlarmGroup {
         count_trials: impl Fn(&Alarm) -> usize,
     ) -> Vec<Self> {
         let mut by_fault = BTreeMap::<Option<PlannedFault>, Vec<Evidence>>::new();
+        // A race may show in several steps. The earliest has had the most trials.
+        let mut alarms: Vec<Alarm> = alarms.collect();
+        alarms.sort_by_key(|it| it.step);
         for alarm in alarms {
             let known = by_fault.entry(alarm.fault.clone()).or_default();
             if let Some(first) = known.iter_mut().find(|it| it.alarm.cause.overlaps(&alarm.cause)) {
