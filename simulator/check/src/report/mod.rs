@@ -126,7 +126,7 @@ impl Finding {
         let others = group.faults().filter(|it| Some(*it) != fault.as_ref());
         let other_faults = others.map(ToString::to_string).collect();
         let fault = fault.map(|it| it.to_string());
-        // What only some runs without a fault show may need as many trials as this search had.
+        // Reproducing an intermittent finding without a fault may take the whole search.
         let filter = match &fault {
             None if occurrences < trials => options.fault.as_deref(),
             _ => fault.as_deref().or(Some(NO_FAULT)),
