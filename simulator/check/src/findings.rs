@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use simulator_kubernetes::search::{
-    Check, Difference, PlannedFault, Reference, RunFailure, excerpt, format_differences,
+    Check, Difference, PlannedFault, Reference, RunFailure, excerpt, format_differences, kind_of,
 };
 
 use crate::{inputs::Steps, pod::Panic, trial::TrialResult};
@@ -224,15 +224,11 @@ fn subject_of(difference: &Difference) -> String {
         }
         (Check::Churn, _) => kind.to_owned(),
         (Check::Commands, _) if expected.is_some() => command.to_owned(),
-        (Check::Commands, _) => format!("extra {}", kind_of(command)),
+        (Check::Commands, _) => format!("extra {}", command.split(' ').next().unwrap_or_default()),
     }
 }
 
 /// Returns the kind in an object's key, or the program of a command.
-fn kind_of(key: &str) -> &str {
-    key.split(' ').next().unwrap_or_default()
-}
-
 fn name_some(names: &[String]) -> Option<String> {
     Some(match names {
         [] => return None,

@@ -4,6 +4,7 @@ use super::{Language::Python, Outcome, check, check_fault};
 
 /// These faults restart no process, and each trial runs step 1 without a fault.
 const LATE_FAULTS: &str = "step 2: 500";
+const RACE: &str = "Finding 1: a race makes runs without a fault differ in";
 
 /// Checks a controller that has the bug `rare` in one of `period` runs, and otherwise `usual`.
 fn check_race(period: usize, [usual, rare]: [&str; 2], fault: &str) -> Option<Outcome> {
@@ -14,10 +15,7 @@ fn check_race(period: usize, [usual, rare]: [&str; 2], fault: &str) -> Option<Ou
 
 fn assert_race(period: usize, bugs: [&str; 2], fault: &str, shows: &str) {
     let Some(outcome) = check_race(period, bugs, fault) else { return };
-    outcome.assert(
-        1,
-        &["Finding 1: a race makes runs without a fault differ in", "fault: none", shows],
-    );
+    outcome.assert(1, &[RACE, "fault: none", shows]);
 }
 
 #[test]
@@ -27,7 +25,11 @@ fn an_edit_that_some_reference_runs_miss_is_a_finding() {
 
 #[test]
 fn a_race_that_the_reference_runs_do_not_show_is_a_finding() {
-    assert_race(7, ["", "extra-pod"], LATE_FAULTS, "+   count: 3");
+    let Some(outcome) = check_race(7, ["", "extra-pod"], LATE_FAULTS) else { return };
+    outcome.assert(1, &[RACE, "fault: none", "+   count: 3"]);
+    let counts = outcome.text.split_once("seen in: ").unwrap().1.split(' ').step_by(2);
+    let counts: Vec<usize> = counts.take(2).map(|it| it.parse().unwrap()).collect();
+    assert!(counts[0] < counts[1], "{}", outcome.text);
 }
 
 #[test]

@@ -33,7 +33,7 @@ pub(crate) struct Panic {
 
 #[derive(Default)]
 pub(crate) struct ControllerLog {
-    pub(crate) last_lines: VecDeque<String>,
+    last_lines: VecDeque<String>,
     /// The last lines at the end of each step that another has followed.
     lines_by_step: BTreeMap<usize, Vec<String>>,
     /// The first panic of the trial.
@@ -79,8 +79,11 @@ impl ControllerLog {
     }
 
     pub(crate) fn lines_after(&self, step: usize) -> Vec<String> {
-        let last_lines = || self.last_lines.iter().cloned().collect();
-        self.lines_by_step.get(&step).cloned().unwrap_or_else(last_lines)
+        self.lines_by_step.get(&step).cloned().unwrap_or_else(|| self.last_lines())
+    }
+
+    pub(crate) fn last_lines(&self) -> Vec<String> {
+        self.last_lines.iter().cloned().collect()
     }
 
     pub(super) fn record_start(&mut self) {

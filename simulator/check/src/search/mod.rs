@@ -83,7 +83,7 @@ impl Search<'_> {
         let first = &self.plain_trials[0];
         self.report.command_line.clone_from(&first.command_line);
         if let Some(reason) = self.find_reason_to_stop()? {
-            self.report.log = first.log.last_lines.iter().cloned().collect();
+            self.report.log = first.log.last_lines();
             return Ok(Some(reason));
         }
         self.check_ignored_kinds(&first.record)?;

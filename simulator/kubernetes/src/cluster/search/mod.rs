@@ -21,6 +21,7 @@ pub use self::{
     difference::{Check, Difference, MinorDifference, excerpt, format_differences},
     fault::PlannedFault,
     invariant::Invariant,
+    normalize::kind_of,
     plan::{FaultInPlan, plan_faults},
     record::{RunFailure, RunRecord, StepError, StepRecord},
     reference::Reference,

@@ -68,6 +68,12 @@ pub(super) fn object_key(object: &Value) -> String {
     format!("{} {}", object.text("/kind"), place.trim_start_matches('/'))
 }
 
+/// Returns the kind in the key of an object.
+#[must_use]
+pub fn kind_of(key: &str) -> &str {
+    key.split(' ').next().unwrap_or_default()
+}
+
 /// Whether `path` is `ancestor`, or a field below it.
 fn is_at_or_below(path: &str, ancestor: &str) -> bool {
     path.strip_prefix(ancestor).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

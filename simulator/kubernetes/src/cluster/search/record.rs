@@ -126,6 +126,7 @@ impl StepRecord {
     pub(super) fn history(&self) -> impl Iterator<Item = &Self> {
         successors(Some(self), |it| it.previous.as_deref())
     }
+
     #[must_use]
     pub fn write_count(&self) -> usize {
         self.log.writes.len()

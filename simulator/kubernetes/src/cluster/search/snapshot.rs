@@ -7,7 +7,9 @@ use std::{
 
 use serde_json::Value;
 
-use super::normalize::{Fields, GeneratedNames, is_compared, normalize_object, object_key};
+use super::normalize::{
+    Fields, GeneratedNames, is_compared, kind_of, normalize_object, object_key,
+};
 use crate::{api::ApiServer, object::Meta, schema::TypeSchema};
 
 /// The field managers of the simulated Kubernetes itself.
@@ -33,8 +35,7 @@ pub(super) struct SnapshotContext<'a> {
 
 impl SnapshotContext<'_> {
     pub(super) fn ignores_object(&self, key: &str) -> bool {
-        let kind = key.split(' ').next().unwrap_or_default();
-        self.ignored.iter().any(|(ignored, path)| ignored == kind && path.is_empty())
+        self.ignored.iter().any(|(kind, path)| kind == kind_of(key) && path.is_empty())
     }
 
     pub(super) fn ignores_command(&self, command: &str) -> bool {

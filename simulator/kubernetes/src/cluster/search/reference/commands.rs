@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::compare::{StepComparison, difference};
+use super::compare::{StepComparison, count_difference};
 use crate::cluster::search::{
     difference::{Check, Difference},
     record::StepRecord,
@@ -32,11 +32,5 @@ impl StepComparison<'_> {
 }
 
 pub(super) fn describe_commands(pattern: &str, expected: usize, actual: usize) -> Difference {
-    let is_counted = expected + actual > 1;
-    let show = |count: usize| (is_counted || count > 0).then(|| count.to_string());
-    Difference {
-        expected: show(expected),
-        actual: show(actual),
-        ..difference(Check::Commands, &format!("exec {pattern}"), is_counted.then_some("count"))
-    }
+    count_difference(Check::Commands, &format!("exec {pattern}"), expected, actual)
 }

@@ -42,6 +42,19 @@ pub(super) fn difference(check: Check, object: &str, field: Option<&str>) -> Dif
     Difference { check, object, field, expected: None, actual: None, minor: None }
 }
 
+/// Shows a single object or command as present or absent, and more of them as a count.
+pub(super) fn count_difference(
+    check: Check,
+    object: &str,
+    expected: usize,
+    actual: usize,
+) -> Difference {
+    let is_counted = expected + actual > 1;
+    let show = |count: usize| (is_counted || count > 0).then(|| count.to_string());
+    let (expected, actual) = (show(expected), show(actual));
+    Difference { expected, actual, ..difference(check, object, is_counted.then_some("count")) }
+}
+
 impl StepComparison<'_> {
     pub(super) fn differences(&self) -> Vec<Difference> {
         let actual = self.objects_of(self.actual);
@@ -166,14 +179,7 @@ impl StepComparison<'_> {
         } else {
             is_derived.then_some(MinorDifference::DerivedObject)
         };
-        let is_counted = expected.len() + actual.len() > 1;
-        let show = |count: usize| (is_counted || count > 0).then(|| count.to_string());
-        Difference {
-            expected: show(expected.len()),
-            actual: show(actual.len()),
-            minor,
-            ..difference(Check::State, key, is_counted.then_some("count"))
-        }
+        Difference { minor, ..count_difference(Check::State, key, expected.len(), actual.len()) }
     }
 
     /// A deletion leaves no field manager behind.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::cluster::search::{
     difference::{Check, Difference},
-    normalize::Fields,
+    normalize::{Fields, kind_of},
     record::StepRecord,
     snapshot::CapturedObject,
 };
@@ -159,7 +159,7 @@ fn objects_of_kind<'a>(
     record: &'a StepRecord,
     key: &'a str,
 ) -> impl Iterator<Item = &'a CapturedObject> {
-    record.state.objects.iter().filter(|it| it.key.split(' ').next() == key.split(' ').next())
+    record.state.objects.iter().filter(|it| kind_of(&it.key) == kind_of(key))
 }
 
 fn sorted_by_field<'a>(objects: &[&'a CapturedObject], path: &str) -> Vec<&'a Fields> {
