@@ -28,8 +28,8 @@ pub struct CheckOptions {
     /// Can be repeated.
     #[arg(long, value_name = "KIND[:PATH]", value_parser = parse_ignored_field)]
     pub(crate) ignore: Vec<(String, String)>,
-    /// Ignore failed connections whose address contains this text. Write it as the report does: a DNS name without a port, or
-    /// IP:PORT. Can be repeated.
+    /// Ignore failed connections whose address contains this text. Write it as the report does: a DNS name without a port,
+    /// IP:PORT, udp:IP:PORT or unix:PATH. Can be repeated.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) ignore_connection: Vec<String>,
     /// A CEL expression that must hold after every change. Example: "pods.size() <= 4". Can be repeated.
@@ -59,6 +59,10 @@ pub struct CheckOptions {
 }
 
 impl CheckOptions {
+    pub(crate) fn ignores_connection(&self, address: &str) -> bool {
+        self.ignore_connection.iter().any(|text| address.contains(text))
+    }
+
     /// Returns the shell command that repeats this check with only the faults that match `fault`, or with all.
     pub(crate) fn command_to_repeat(&self, fault: Option<&str>) -> String {
         let mut options: Vec<(&str, String)> = Vec::new();

@@ -43,6 +43,7 @@ pub(crate) struct TrialRunner {
     pub(crate) real_time_reason: Option<String>,
     rules: Rules,
     api_server: ApiServerIdentity,
+    watches_unix_sockets: bool,
 }
 
 pub(crate) struct TrialResult {
@@ -84,7 +85,8 @@ impl TrialRunner {
         let (quiet_period, ignored) =
             (options.quiet_period.unwrap_or(default), options.ignore.clone().into());
         let rules = Rules { quiet_period, ignored, invariants, account: None };
-        Ok(Self { installation, steps, real_time_reason, rules, api_server })
+        let watches_unix_sockets = !options.ignores_connection(pod::UNIX_SCHEME);
+        Ok(Self { installation, steps, real_time_reason, rules, api_server, watches_unix_sockets })
     }
 
     /// Runs a trial. `seed` varies the UIDs, generated names, delays and timestamps.
@@ -152,8 +154,16 @@ impl TrialRunner {
         let monitor =
             ConnectionMonitor::start(ApiServerIdentity::ADDRESS, pod_ip).await.map_err(&network)?;
         let (log, command_line, written_files) = Default::default();
-        let program =
-            ControllerProgram { installation, api_server, pod, log, command_line, written_files };
+        let unix_monitor = self.watches_unix_sockets.then_some(&monitor);
+        let program = ControllerProgram {
+            installation,
+            api_server,
+            pod,
+            unix_monitor,
+            log,
+            command_line,
+            written_files,
+        };
         program.write_identity(&cluster).map_err(CheckError::system("write the pod's files"))?;
         let subject = ProgramUnderTest {
             runner: self,

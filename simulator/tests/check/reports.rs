@@ -50,10 +50,19 @@ fn a_program_that_exits_at_once_is_undecided() {
 fn each_failed_connection_is_named_and_those_of_the_start_allow_a_pass() {
     let Some(outcome) = check_fault(Python, "dials", ONE_FAULT, &["--json"]) else { return };
     outcome.assert(0, &[]);
-    let mut expected =
-        vec!["10.244.9.9:6379", "127.0.0.1:9000", "[2001:db8::1]:443", "database.test"];
+    let mut expected = vec![
+        "10.244.9.9:6379",
+        "127.0.0.1:9000",
+        "[2001:db8::1]:443",
+        "database.test",
+        "udp:192.0.2.1:123",
+        "udp:[2001:db8::2]:123",
+        "unix:/run/agent.sock",
+        "unix:@agent",
+        "unix:closed.sock",
+    ];
     let has_ipv6 = UdpSocket::bind("[::1]:0").is_ok();
-    expected.retain(|it| has_ipv6 || !it.starts_with('['));
+    expected.retain(|it| has_ipv6 || !it.contains('['));
     assert_eq!(outcome.json()["failed_connections"], json!(expected));
 }
 
@@ -71,6 +80,15 @@ fn a_connection_that_a_step_needs_is_no_pass_unless_it_is_ignored() {
 fn a_sidecar_that_does_not_run_is_no_pass() {
     let Some(outcome) = check_fault(Python, "needs-sidecar", ONE_FAULT, &[]) else { return };
     outcome.assert(5, &["UNDECIDED  the controller could not connect to pod-ip:9000"]);
+}
+
+#[test]
+fn a_unix_socket_that_a_step_needs_is_no_pass_unless_it_is_ignored() {
+    let bug = "needs:unix:/run/agent.sock";
+    let Some(outcome) = check_fault(Python, bug, "none", &[]) else { return };
+    outcome.assert(5, &["UNDECIDED  the controller could not connect to unix:/run/agent.sock,"]);
+    let options = ["--ignore-connection", "unix:"];
+    check_fault(Python, bug, "none", &options).unwrap().assert(0, &[]);
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod network;
 mod output;
 mod processes;
 mod program;
+mod unix_sockets;
 
 pub(crate) use self::{
     api_server::ApiServerIdentity,
@@ -17,4 +18,5 @@ pub(crate) use self::{
     output::{ControllerLog, Panic},
     processes::wait_for_timerfd,
     program::{ControllerProgram, is_executable},
+    unix_sockets::UNIX_SCHEME,
 };

@@ -16,7 +16,7 @@ use serde_json::Value;
 use simulator_kubernetes::{
     ApiService, Cluster, ResolvedContainer, object::Meta, search::ControllerExit,
 };
-use simulator_process::{SteppedClock, gated_command};
+use simulator_process::{ConnectCalls, SteppedClock, gated_command};
 use tokio::{
     net::{TcpListener, unix::pipe},
     sync::oneshot,
@@ -26,8 +26,10 @@ use tokio::{
 use super::{
     api_server::ApiServerIdentity,
     filesystem::{set_pod_file, write_resolver_files},
+    network::ConnectionMonitor,
     output::ControllerLog,
     processes::KillOnDrop,
+    unix_sockets::{explain_refusal, watch_unix_sockets},
 };
 use crate::inputs::Installation;
 
@@ -45,9 +47,18 @@ pub(crate) struct ControllerProgram<'a> {
     pub(crate) installation: &'a Installation,
     pub(crate) api_server: &'a ApiServerIdentity,
     pub(crate) pod: Arc<Value>,
+    /// `None` if the user ignores all Unix sockets.
+    pub(crate) unix_monitor: Option<&'a ConnectionMonitor>,
     pub(crate) log: RefCell<ControllerLog>,
     pub(crate) command_line: RefCell<Vec<String>>,
     pub(crate) written_files: RefCell<BTreeMap<String, Vec<u8>>>,
+}
+
+struct RunningProgram {
+    process: KillOnDrop,
+    output: pipe::Receiver,
+    exit: oneshot::Receiver<ExitStatus>,
+    connect_calls: Option<ConnectCalls>,
 }
 
 /// Whether a shell would find an executable file for `name`.
@@ -99,7 +110,13 @@ impl ControllerProgram<'_> {
         };
         self.write_files(container.files.clone(), &container)?;
         let listener = TcpListener::bind(ApiServerIdentity::ADDRESS).await?;
-        let (process, output, exit) = self.spawn(&container)?;
+        let RunningProgram { process, output, exit, connect_calls } = self.spawn(&container)?;
+        let watch_connections = async {
+            match connect_calls.zip(self.unix_monitor) {
+                Some((calls, monitor)) => watch_unix_sockets(calls, monitor).await,
+                None => std::future::pending().await,
+            }
+        };
         let mut reading =
             std::pin::pin!(futures::future::maybe_done(ControllerLog::read(&self.log, output)));
         let status = tokio::select! {
@@ -107,6 +124,7 @@ impl ControllerProgram<'_> {
             () = async { reading.as_mut().await; std::future::pending().await } => unreachable!("it never ends"),
             status = exit => status.map_err(io::Error::other)?,
             error = self.api_server.serve(listener, service) => return Err(error),
+            error = watch_connections => return Err(error),
             error = self.refresh_files(cluster, &container) => return Err(error),
             () = wait_until_spinning() => {
                 let message = format!("has computed for {MAX_BUSY_TIME:?} without a pause. If that is normal, pass --real-time");
@@ -159,10 +177,7 @@ impl ControllerProgram<'_> {
         Ok(())
     }
 
-    fn spawn(
-        &self,
-        container: &ResolvedContainer,
-    ) -> io::Result<(KillOnDrop, pipe::Receiver, oneshot::Receiver<ExitStatus>)> {
+    fn spawn(&self, container: &ResolvedContainer) -> io::Result<RunningProgram> {
         let command_line = self.installation.command_line(container);
         // The shell that starts the program drops variables whose names it could not use.
         let is_plain = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
@@ -179,8 +194,14 @@ impl ControllerProgram<'_> {
         command.envs([("KUBECONFIG", KUBECONFIG_PATH), ("HOSTNAME", self.pod.name())]);
         command.envs(container.env.iter().filter(|(name, _)| *name != "PATH"));
         let (output, input) = io::pipe()?;
-        let mut child =
-            command.process_group(0).stdout(input.try_clone()?).stderr(input).spawn()?;
+        command.process_group(0).stdout(input.try_clone()?).stderr(input);
+        let (mut child, connect_calls) = if self.unix_monitor.is_some() {
+            let (child, calls) =
+                ConnectCalls::of_children(|| command.spawn()).map_err(explain_refusal)?;
+            (child?, Some(calls))
+        } else {
+            (command.spawn()?, None)
+        };
         let process = KillOnDrop(Pid::from_raw(child.id().cast_signed()));
         let exit = if let Some(clock) = SteppedClock::current() {
             clock.adopt(child)?
@@ -191,7 +212,8 @@ impl ControllerProgram<'_> {
         };
         self.log.borrow_mut().record_start();
         self.command_line.replace(command_line);
-        Ok((process, pipe::Receiver::from_owned_fd(output.into())?, exit))
+        let output = pipe::Receiver::from_owned_fd(output.into())?;
+        Ok(RunningProgram { process, output, exit, connect_calls })
     }
 }
 

@@ -193,8 +193,8 @@ impl Report {
         let unconfirmed = (!self.unconfirmed.is_empty()).then_some(Undecided::UnconfirmedAlarm);
         let denied = self.notes.lacks_permission.then_some(Undecided::Denied);
         let not_modelled = (!self.notes.not_modelled.is_empty()).then_some(Undecided::NotModelled);
-        let is_ignored = |it: &str| options.ignore_connection.iter().any(|text| it.contains(text));
-        let unreachable = self.notes.needed_connections().filter(|it| !is_ignored(it)).cloned();
+        let unreachable =
+            self.notes.needed_connections().filter(|it| !options.ignores_connection(it)).cloned();
         let unreachable = Some(Vec::from_iter(unreachable)).filter(|it| !it.is_empty());
         // A failed connection is the likely reason why a controller has done nothing.
         let undecided =

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use simulator_kubernetes::search::{Difference, PlannedFault};
+use simulator_kubernetes::search::{Difference, PlannedFault, kind_of};
 
 use crate::{pod::FailedConnections, trial::TrialResult};
 
 #[derive(Default, Serialize)]
 pub(crate) struct Notes {
     failed_connections: BTreeSet<String>,
-    /// The connections that failed in reference runs, and the ports that answered in any trial.
+    /// The connections that failed in reference runs, and the addresses that answered in any trial.
     #[serde(skip)]
     plain_connections: FailedConnections,
     denied_requests: BTreeSet<String>,
@@ -27,11 +27,11 @@ pub(crate) struct Notes {
 
 impl Notes {
     pub(crate) fn add_trial(&mut self, result: &TrialResult, is_reference: bool) {
-        let (record, FailedConnections { before_steps, during_steps, own_ports }) =
+        let (record, FailedConnections { before_steps, during_steps, answered }) =
             (&result.record, &result.failed_connections);
         self.failed_connections.extend(before_steps.union(during_steps).cloned());
-        self.plain_connections.own_ports.extend(own_ports.clone());
-        self.failed_connections.retain(|it| !self.plain_connections.own_ports.contains(it));
+        self.plain_connections.answered.extend(answered.clone());
+        self.failed_connections.retain(|it| !self.plain_connections.answered.contains(it));
         if is_reference {
             self.plain_connections.before_steps.extend(before_steps.clone());
             self.plain_connections.during_steps.extend(during_steps.clone());
@@ -55,7 +55,7 @@ impl Notes {
         fault: &PlannedFault,
     ) {
         for difference in differences {
-            let kind = difference.object.split(' ').next().unwrap_or_default();
+            let kind = kind_of(&difference.object);
             if let Some(class) = difference.minor {
                 self.minor_differences
                     .entry(format!("{class}: {kind}"))
