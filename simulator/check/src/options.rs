@@ -29,7 +29,7 @@ pub struct CheckOptions {
     #[arg(long, value_name = "KIND[:PATH]", value_parser = parse_ignored_field)]
     pub(crate) ignore: Vec<(String, String)>,
     /// Ignore failed connections whose address contains this text. Write it as the report does: a DNS name without a port,
-    /// IP:PORT, udp:IP:PORT or unix:PATH. Can be repeated.
+    /// IP:PORT, udp:IP:PORT or unix:PATH. "unix:" alone turns off the watching of Unix sockets. Can be repeated.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) ignore_connection: Vec<String>,
     /// A CEL expression that must hold after every change. Example: "pods.size() <= 4". Can be repeated.

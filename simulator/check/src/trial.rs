@@ -43,7 +43,7 @@ pub(crate) struct TrialRunner {
     pub(crate) real_time_reason: Option<String>,
     rules: Rules,
     api_server: ApiServerIdentity,
-    watches_unix_sockets: bool,
+    pub(crate) watches_unix_sockets: bool,
 }
 
 pub(crate) struct TrialResult {
@@ -173,7 +173,7 @@ impl TrialRunner {
         };
         let record = tokio::select! {
             biased;
-            error = monitor.run() => return Err(network(error)),
+            Err(error) = monitor.run() => return Err(network(error)),
             () = pod::wait_for_timerfd(), if self.real_time_reason.is_none() => return Err(CheckError::NeedsRealTime),
             () = complete_jobs(&cluster) => unreachable!("it never ends"),
             record = trial.run(&cluster, &subject) => record,
@@ -184,7 +184,7 @@ impl TrialRunner {
             .map_or(Ok(()), Err)
             .map_err(CheckError::system("run the controller"))?;
         let (log, command_line) = (subject.program.log.take(), subject.program.command_line.take());
-        Ok(TrialResult { record, log, failed_connections: monitor.failed.take(), command_line })
+        Ok(TrialResult { record, log, failed_connections: monitor.finish(), command_line })
     }
 }
 

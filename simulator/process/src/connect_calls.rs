@@ -1,4 +1,4 @@
-//! Shows the addresses that programs pass to `connect`. A failed connection to a Unix socket leaves no other trace.
+//! Shows the addresses that programs pass to `connect` and `sendto`. A failed connection to a Unix socket leaves no other trace.
 //!
 //! A seccomp filter holds each call until the runtime has seen it. So a [`SteppedClock`](crate::SteppedClock) does not jump
 //! in between.
@@ -8,6 +8,7 @@
 use std::{
     future::pending,
     io::{self, IoSliceMut},
+    mem::offset_of,
     os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd},
     panic::resume_unwind,
     thread,
@@ -19,7 +20,13 @@ use nix::{
     sys::uio::{RemoteIoVec, process_vm_readv},
     unistd::Pid,
 };
-use tokio::io::{Interest, unix::AsyncFd};
+use tokio::{
+    io::{Interest, unix::AsyncFd},
+    task::coop::consume_budget,
+};
+
+/// While a signal is pending, the listener may report an error instead of its calls.
+const EVENTS: Interest = Interest::READABLE.add(Interest::ERROR);
 
 /// The `connect` calls of some processes and their descendants. Once it is dropped, these calls fail.
 pub struct ConnectCalls(OwnedFd);
@@ -43,9 +50,10 @@ impl ConnectCalls {
     /// If this process may not read the memory of the others, or the kernel is older than 5.5.
     pub async fn inspect_unix(self, mut inspect: impl FnMut(Pid, &[u8])) -> io::Result<!> {
         // SAFETY: an `OwnedFd` stays open and the same.
-        let listener = unsafe { AsyncFd::register_with_interest(self.0, Interest::READABLE) }?;
+        let listener = unsafe { AsyncFd::register_with_interest(self.0, EVENTS) }?;
         loop {
-            let mut ready = listener.readable().await?;
+            consume_budget().await;
+            let mut ready = listener.ready(EVENTS).await?;
             if ready.ready().is_read_closed() {
                 return pending().await;
             }
@@ -63,12 +71,21 @@ impl ConnectCalls {
 }
 
 fn install_filter() -> io::Result<OwnedFd> {
-    let instruction = |code: u32, jf, k| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+    let step = |code: u32, k, jt, jf| libc::sock_filter { code: code as u16, jt, jf, k };
+    let load =
+        |offset: usize| step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
+    let skip_if = |value: i64, then, otherwise| {
+        step(libc::BPF_JMP | libc::BPF_JEQ, value as u32, then, otherwise)
+    };
     let mut filter = [
-        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0), // A = number of the call
-        instruction(libc::BPF_JMP | libc::BPF_JEQ, 1, libc::SYS_connect as u32),
-        instruction(libc::BPF_RET, 0, libc::SECCOMP_RET_USER_NOTIF),
-        instruction(libc::BPF_RET, 0, libc::SECCOMP_RET_ALLOW),
+        load(offset_of!(libc::seccomp_data, nr)),
+        skip_if(libc::SYS_connect, 3, 0),
+        skip_if(libc::SYS_sendto, 0, 3),
+        // The length of the address, which is 0 for `send`.
+        load(offset_of!(libc::seccomp_data, args) + 5 * size_of::<u64>()),
+        skip_if(0, 1, 0),
+        step(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0, 0),
+        step(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0, 0),
     ];
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
     // Without SPEC_ALLOW, kernels before 5.16 slow the program down with mitigations.
@@ -84,7 +101,6 @@ fn install_filter() -> io::Result<OwnedFd> {
 /// Receiving a call would block without one, even with `O_NONBLOCK`.
 fn has_call(listener: &OwnedFd) -> bool {
     let mut polled = [PollFd::new(listener.as_fd(), PollFlags::POLLIN)];
-    // A signal also makes the listener report `POLLERR`, and hide its calls.
     while poll(&mut polled, PollTimeout::ZERO) == Err(Errno::EINTR)
         || polled[0].revents() == Some(PollFlags::POLLERR)
     {}
@@ -99,7 +115,9 @@ fn pass_call(listener: &OwnedFd, inspect: &mut impl FnMut(Pid, &[u8])) -> nix::R
         Errno::result(libc::ioctl(listener.as_raw_fd(), request, &raw mut call))?;
         call
     };
-    let (thread, [_, base, length, ..]) = (Pid::from_raw(call.pid.cast_signed()), call.data.args);
+    let thread = Pid::from_raw(call.pid.cast_signed());
+    let ((libc::SYS_connect, [_, base, length, ..]) | (_, [.., base, length])) =
+        (call.data.nr.into(), call.data.args);
     let mut address = [0; size_of::<libc::sockaddr_un>()];
     let source =
         RemoteIoVec { base: base as usize, len: address.len().min(length as u32 as usize) };

@@ -13,6 +13,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import dials
+
 type Object = dict[str, Any]
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -99,11 +101,11 @@ class Reconciler:
         if self.bug == "removes-label" and self.api.errors:
             self.api.call("PATCH", own_pod, {"metadata": {"labels": {"tier": None}}})
         if self.bug == "needs-database":
-            dial(("database.test", 5432))
+            dials.tcp(("database.test", 5432))
         if self.bug == "needs-sidecar":
-            dial((self.api.call("GET", own_pod)["status"]["podIP"], 9000))
-        if self.bug.startswith("needs:"):
-            dial_other(self.bug.removeprefix("needs:"))
+            dials.tcp((self.api.call("GET", own_pod)["status"]["podIP"], 9000))
+        if self.bug == "needs-agent":
+            dials.unix("/run/agent.sock")
         self.keep_secret()
         self.reload(self.keep_pods())
         self.keep_status()
@@ -198,40 +200,6 @@ class Reconciler:
                 action()
 
 
-def dial(*addresses: tuple[str, int]) -> None:
-    for address in addresses:
-        try:
-            socket.create_connection(address).close()
-        except OSError as error:
-            print(error, flush=True)
-
-
-def dial_other(address: str) -> None:
-    """Connects to `unix:PATH` or `unix:@NAME`, or sends a datagram to `udp:IP`."""
-    scheme, place = address.split(":", 1)
-    try:
-        if scheme == "unix":
-            with socket.socket(socket.AF_UNIX) as client:
-                client.connect(place.replace("@", "\0"))
-        else:
-            with socket.socket(socket.AF_INET6 if ":" in place else socket.AF_INET, socket.SOCK_DGRAM) as client:
-                client.sendto(b"?", (place, 123))
-    except OSError as error:
-        print(error, flush=True)
-
-
-def use_own_sockets() -> None:
-    """Waits for sockets as for those of a helper process, and leaves one file without a socket."""
-    os.chdir("/tmp")
-    for place in ("own.sock", "/tmp/absolute.sock", "@own", "closed.sock"):
-        dial_other(f"unix:{place}")
-        Path(place).unlink(missing_ok=True)
-        with socket.create_server(place.replace("@", "\0"), family=socket.AF_UNIX) as server:
-            if place == "closed.sock":
-                server.close()
-            dial_other(f"unix:{place}")
-
-
 def age_of(timestamp: str) -> float:
     return time.time() - datetime.fromisoformat(timestamp).timestamp()
 
@@ -268,10 +236,7 @@ def main() -> None:
     api, image = Api(), (options.settings / "image").read_text()
     print(f"started in {os.environ['POD_NAMESPACE']}", flush=True)
     if options.bug == "dials":
-        dial(("database.test", 5432), ("10.244.9.9", 6379), ("127.0.0.1", 9000), ("2001:db8::1", 443))
-        for address in ("unix:/run/agent.sock", "unix:@agent", "udp:192.0.2.1", "udp:2001:db8::2"):
-            dial_other(address)
-        use_own_sockets()
+        dials.try_everything()
     if options.bug == "uses-timerfd":
         os.timerfd_create(time.CLOCK_MONOTONIC)
     handled = (OSError,) if options.bug == "uncaught-error" else (OSError, ApiError)

@@ -55,8 +55,10 @@ fn each_failed_connection_is_named_and_those_of_the_start_allow_a_pass() {
         "127.0.0.1:9000",
         "[2001:db8::1]:443",
         "database.test",
-        "udp:192.0.2.1:123",
+        "udp:10.244.9.9:7946",
+        "udp:127.0.0.1:8125",
         "udp:[2001:db8::2]:123",
+        "unix:/run/agent.dgram",
         "unix:/run/agent.sock",
         "unix:@agent",
         "unix:closed.sock",
@@ -84,11 +86,11 @@ fn a_sidecar_that_does_not_run_is_no_pass() {
 
 #[test]
 fn a_unix_socket_that_a_step_needs_is_no_pass_unless_it_is_ignored() {
-    let bug = "needs:unix:/run/agent.sock";
+    let bug = "needs-agent";
     let Some(outcome) = check_fault(Python, bug, "none", &[]) else { return };
     outcome.assert(5, &["UNDECIDED  the controller could not connect to unix:/run/agent.sock,"]);
     let options = ["--ignore-connection", "unix:"];
-    check_fault(Python, bug, "none", &options).unwrap().assert(0, &[]);
+    check_fault(Python, bug, "none", &options).unwrap().assert(0, &["Not watched"]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod exec;
 mod filesystem;
 mod network;
 mod output;
+mod packets;
 mod processes;
 mod program;
 mod unix_sockets;

@@ -3,7 +3,6 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
-    future::pending,
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
 };
@@ -11,13 +10,12 @@ use std::{
 use hickory_proto::op::{Message, ResponseCode};
 use rtnetlink::LinkUnspec;
 use simulator_process::{LOOPBACK_INDEX, local_route};
-use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 use tokio::net::UdpSocket;
 
-const DNS_PORT: u16 = 53;
-const TCP_SYN: u8 = 0x02;
-const TCP_RST: u8 = 0x04;
-const TCP_ACK: u8 = 0x10;
+use super::packets::{Packet, PacketCapture, has_lost_datagrams};
+
+/// Stands for the addresses in the packets that the check has missed.
+const LOST_DATAGRAMS: &str = "udp:<unread burst>";
 /// Stands for the address of the controller's pod, which differs between trials.
 const POD_ADDRESS: &str = "pod-ip";
 
@@ -50,41 +48,49 @@ fn has_ipv6() -> bool {
 pub(crate) struct FailedConnections {
     pub(crate) before_steps: BTreeSet<String>,
     pub(crate) during_steps: BTreeSet<String>,
-    /// The ports and Unix sockets of its own pod that have answered. They fail while the program restarts, unlike those of a sidecar.
-    pub(crate) answered: BTreeSet<String>,
+    /// The ports of its own pod that have answered. They fail while the program restarts, unlike those of a sidecar.
+    pub(crate) own_ports: BTreeSet<String>,
 }
 
 pub(crate) struct ConnectionMonitor {
-    /// Raw sockets, which deliver datagrams like UDP sockets.
-    ipv4_handshakes: UdpSocket,
-    ipv6_handshakes: Option<UdpSocket>,
-    ipv4_errors: UdpSocket,
-    ipv6_errors: Option<UdpSocket>,
+    packets: PacketCapture,
     dns: UdpSocket,
-    /// The addresses at which something may listen, besides those of loopback.
-    served: (SocketAddrV4, Ipv4Addr),
+    api_server: SocketAddrV4,
+    pod_ip: Ipv4Addr,
     have_steps_begun: Cell<bool>,
-    pub(crate) failed: RefCell<FailedConnections>,
+    /// The pod's own UDP sockets. A reply may reach one of them after it has closed.
+    udp_senders: RefCell<BTreeSet<SocketAddr>>,
+    failed: RefCell<FailedConnections>,
 }
 
 impl ConnectionMonitor {
     pub(crate) async fn start(api_server: SocketAddrV4, pod_ip: Ipv4Addr) -> io::Result<Self> {
-        Ok(Self {
-            ipv4_handshakes: capture_handshakes(Domain::IPV4)?,
-            ipv6_handshakes: has_ipv6().then(|| capture_handshakes(Domain::IPV6)).transpose()?,
-            ipv4_errors: capture(Domain::IPV4, Protocol::ICMPV4, &[])?,
-            ipv6_errors: has_ipv6()
-                .then(|| capture(Domain::IPV6, Protocol::ICMPV6, &[]))
-                .transpose()?,
-            dns: UdpSocket::bind((Ipv4Addr::LOCALHOST, DNS_PORT)).await?,
-            served: (api_server, pod_ip),
-            have_steps_begun: Cell::new(false),
-            failed: RefCell::default(),
-        })
+        let packets = PacketCapture::open(has_ipv6())?;
+        let dns = UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).await?;
+        let (have_steps_begun, udp_senders, failed) = Default::default();
+        Ok(Self { packets, dns, api_server, pod_ip, have_steps_begun, udp_senders, failed })
     }
 
     pub(crate) fn begin_steps(&self) {
         self.have_steps_begun.set(true);
+    }
+
+    /// Runs until a socket fails.
+    pub(crate) async fn run(&self) -> io::Result<!> {
+        loop {
+            tokio::select! {
+                biased;
+                packet = self.packets.read() => packet?.into_iter().for_each(|it| self.record_packet(&it)),
+                name = self.answer_query() => name?.into_iter().for_each(|it| self.record_failure(it)),
+            }
+        }
+    }
+
+    pub(crate) fn finish(&self) -> FailedConnections {
+        if has_lost_datagrams() {
+            self.record_failure(LOST_DATAGRAMS.to_owned());
+        }
+        self.failed.take()
     }
 
     pub(super) fn record_failure(&self, address: String) {
@@ -92,31 +98,11 @@ impl ConnectionMonitor {
         if self.have_steps_begun.get() { during_steps } else { before_steps }.insert(address);
     }
 
-    pub(super) fn record_answer(&self, address: String) {
-        self.failed.borrow_mut().answered.insert(address);
-    }
-
-    /// Runs until a socket fails.
-    pub(crate) async fn run(&self) -> io::Error {
-        let handshake = |sender, tcp: &[u8]| self.failed_address(sender, tcp);
-        let error = |sender, icmp: &[u8]| {
-            refused_datagram(sender, icmp).map(|it| format!("udp:{}", self.name_address(it)))
-        };
-        loop {
-            let failed = tokio::select! {
-                biased;
-                address = read_packet(Some(&self.ipv4_handshakes), handshake) => address,
-                address = read_packet(self.ipv6_handshakes.as_ref(), handshake) => address,
-                address = read_packet(Some(&self.ipv4_errors), error) => address,
-                address = read_packet(self.ipv6_errors.as_ref(), error) => address,
-                name = self.answer_query() => name,
-            };
-            match failed {
-                Ok(Some(address)) => self.record_failure(address),
-                Ok(None) => {}
-                Err(error) => return error,
-            }
-        }
+    /// A program may try a socket until its own helper has opened it.
+    pub(super) fn forget_failure(&self, address: &str) {
+        let FailedConnections { before_steps, during_steps, .. } = &mut *self.failed.borrow_mut();
+        before_steps.remove(address);
+        during_steps.remove(address);
     }
 
     async fn answer_query(&self) -> io::Result<Option<String>> {
@@ -129,81 +115,39 @@ impl ConnectionMonitor {
         }))
     }
 
+    /// A program that listens on all addresses also receives what it sends to other hosts, which counts as a failure.
+    fn record_packet(&self, packet: &Packet) {
+        let is_own = |it: SocketAddr| it.ip().is_loopback() || it.ip() == self.pod_ip;
+        let name_udp = |it| format!("udp:{}", self.name_address(it));
+        match *packet {
+            Packet::Accepted(it) | Packet::Refused(it) if it == self.api_server.into() => {}
+            Packet::Accepted(it) if it.ip() == self.pod_ip => {
+                self.failed.borrow_mut().own_ports.insert(self.name_address(it));
+            }
+            Packet::Accepted(it) if is_own(it) => {}
+            Packet::Accepted(it) | Packet::Refused(it) => {
+                self.record_failure(self.name_address(it))
+            }
+            Packet::Datagram { from, to } => {
+                if is_own(from) && self.udp_senders.borrow_mut().insert(from) {
+                    self.forget_failure(&name_udp(from));
+                }
+                if let Some(to) = to.filter(|it| !is_own(*it)) {
+                    self.record_failure(name_udp(to));
+                }
+            }
+            Packet::RefusedDatagram(it) if self.udp_senders.borrow().contains(&it) => {}
+            Packet::RefusedDatagram(it) => self.record_failure(name_udp(it)),
+        }
+    }
+
     fn name_address(&self, address: SocketAddr) -> String {
-        if address.ip() == self.served.1 {
+        if address.ip() == self.pod_ip {
             format!("{POD_ADDRESS}:{}", address.port())
         } else {
             address.to_string()
         }
     }
-
-    /// Returns the sender of a TCP segment, if the segment answers a connection to an unreachable address.
-    fn failed_address(&self, ip: IpAddr, tcp: &[u8]) -> Option<String> {
-        let sender = SocketAddr::new(ip, u16::from_be_bytes([tcp[0], tcp[1]]));
-        let (api_server, pod_ip) = self.served;
-        // Only the refusal of a connection has the sequence number 0.
-        let is_refused = tcp[13] == TCP_RST | TCP_ACK && tcp[4..8] == [0; 4];
-        let is_accepted = tcp[13] == TCP_SYN | TCP_ACK;
-        if is_accepted && ip == pod_ip {
-            self.record_answer(self.name_address(sender));
-        }
-        // A program that listens on all addresses accepts its own connections to other hosts.
-        let is_misdirected = is_accepted && ip != pod_ip && !ip.is_loopback();
-        ((is_refused || is_misdirected) && sender != api_server.into())
-            .then(|| self.name_address(sender))
-    }
-}
-
-/// Waits for a packet, and passes its sender and what follows its IP header to `parse`.
-async fn read_packet(
-    socket: Option<&UdpSocket>,
-    parse: impl Fn(IpAddr, &[u8]) -> Option<String>,
-) -> io::Result<Option<String>> {
-    let (Some(socket), mut packet) = (socket, [0; 160]) else { return pending().await };
-    let (_, source) = socket.recv_from(&mut packet).await?;
-    // Only an IPv4 packet is delivered with its IP header.
-    let start = if source.is_ipv4() { ipv4_header_length(&packet) } else { 0 };
-    Ok(parse(source.ip(), &packet[start..]))
-}
-
-fn ipv4_header_length(packet: &[u8]) -> usize {
-    usize::from(packet[0] & 0x0f) * 4
-}
-
-/// Returns the destination of the UDP datagram that an ICMP "port unreachable" message quotes.
-fn refused_datagram(sender: IpAddr, icmp: &[u8]) -> Option<SocketAddr> {
-    let quoted = &icmp[8..];
-    let (ip, udp) = match (sender, icmp[0], icmp[1]) {
-        (IpAddr::V4(_), 3, 3) => {
-            (IpAddr::from(*quoted[16..].first_chunk::<4>()?), &quoted[ipv4_header_length(quoted)..])
-        }
-        (IpAddr::V6(_), 1, 4) => (IpAddr::from(*quoted[24..].first_chunk::<16>()?), &quoted[40..]),
-        _ => return None,
-    };
-    let [source, destination] = [0, 2].map(|it| u16::from_be_bytes([udp[it], udp[it + 1]]));
-    // A reply of the DNS server may come after its client has exited.
-    (source != DNS_PORT).then_some(SocketAddr::new(ip, destination))
-}
-
-/// Opens a socket that gets the start of each TCP packet with SYN or RST.
-fn capture_handshakes(domain: Domain) -> io::Result<UdpSocket> {
-    let load_header_length = if domain == Domain::IPV4 { 0xb1 } else { 0x01 };
-    let filter = [
-        SockFilter::new(load_header_length, 0, 0, 0), // X = offset of the TCP header
-        SockFilter::new(0x50, 0, 0, 13),              // A = TCP flags
-        SockFilter::new(0x45, 0, 1, (TCP_SYN | TCP_RST).into()),
-        SockFilter::new(0x06, 0, 0, 80),
-        SockFilter::new(0x06, 0, 0, 0),
-    ];
-    capture(domain, Protocol::TCP, &filter)
-}
-
-fn capture(domain: Domain, protocol: Protocol, filter: &[SockFilter]) -> io::Result<UdpSocket> {
-    let socket = Socket::new(domain, Type::RAW.nonblocking(), Some(protocol))?;
-    if !filter.is_empty() {
-        socket.attach_filter(filter)?;
-    }
-    UdpSocket::from_std(socket.into())
 }
 
 /// Returns the name that a DNS query asks for, and the reply that it does not exist.

@@ -2,24 +2,35 @@
 
 use std::{
     ffi::OsStr,
-    fs, io,
-    os::unix::{ffi::OsStrExt, net::UnixDatagram},
-    path::Path,
+    fs::{self, File},
+    io,
+    os::{
+        fd::AsRawFd,
+        unix::{ffi::OsStrExt, fs::OpenOptionsExt, net::UnixDatagram},
+    },
+    path::{Path, PathBuf},
 };
 
-use nix::{errno::Errno, unistd::Pid};
+use nix::{errno::Errno, fcntl::OFlag, unistd::Pid};
 use simulator_process::ConnectCalls;
 
 use super::network::ConnectionMonitor;
 
 /// Starts the address of every Unix socket in the report.
 pub(crate) const UNIX_SCHEME: &str = "unix:";
-/// The C library tries these by itself, and does without them in a container.
-const OPTIONAL_SOCKETS: [&[u8]; 2] = [b"/var/run/nscd/socket", b"/dev/log"];
+/// Standard libraries try these by themselves, and do without them in a container.
+const OPTIONAL_SOCKETS: [&[u8]; 6] = [
+    b"/var/run/nscd/socket",
+    b"/run/uuidd/request",
+    b"/var/run/uuidd/request",
+    b"/dev/log",
+    b"/var/run/log",
+    b"/var/run/syslog",
+];
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "this system does not let the check watch connections to Unix sockets: {0}. If the controller needs none, add --ignore-connection {UNIX_SCHEME}"
+    "the check cannot watch its Unix sockets with seccomp: {0}. The kernel may be older than 5.5, or a container runtime may forbid this or use it itself. To run without watching them, add `--ignore-connection {UNIX_SCHEME}`, without a path"
 )]
 struct WatchRefused(io::Error);
 
@@ -39,7 +50,7 @@ pub(super) async fn watch_unix_sockets(
             path => (String::from_utf8_lossy(path).into_owned(), is_bound(thread, path)),
         };
         let address = format!("{UNIX_SCHEME}{}", name.escape_debug());
-        if is_bound { monitor.record_answer(address) } else { monitor.record_failure(address) }
+        if is_bound { monitor.forget_failure(&address) } else { monitor.record_failure(address) }
     };
     let Err(error) = calls.inspect_unix(record).await;
     explain_refusal(error)
@@ -55,7 +66,18 @@ fn look_up_abstract(address: &[u8]) -> (String, bool) {
 
 /// A file may outlast its socket. A datagram socket finds that out without making a server accept a connection.
 fn is_bound(thread: Pid, path: &[u8]) -> bool {
-    let path = Path::new(&format!("/proc/{thread}/cwd")).join(OsStr::from_bytes(path));
-    let probe = UnixDatagram::unbound().and_then(|it| it.connect(path));
-    probe.err().is_none_or(|it| it.raw_os_error() == Some(Errno::EPROTOTYPE as i32))
+    let (process, path) =
+        (PathBuf::from(format!("/proc/{thread}")), Path::new(OsStr::from_bytes(path)));
+    let path = match path.strip_prefix("/proc/self").or(path.strip_prefix("/proc/thread-self")) {
+        Ok(rest) => process.join(rest),
+        Err(_) => process.join("cwd").join(path),
+    };
+    // The path may now be too long for an address.
+    let file = File::options().read(true).custom_flags(OFlag::O_PATH.bits()).open(path);
+    let connect = |file: File| {
+        UnixDatagram::unbound()?.connect(format!("/proc/thread-self/fd/{}", file.as_raw_fd()))
+    };
+    file.and_then(connect)
+        .err()
+        .is_none_or(|it| it.raw_os_error() == Some(Errno::EPROTOTYPE as i32))
 }

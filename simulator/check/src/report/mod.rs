@@ -70,7 +70,7 @@ pub(crate) enum Undecided {
     )]
     UnconfirmedAlarm,
     #[error(
-        "the controller could not connect to {}, so the code behind that was not tested. The check has no network: choose steps that need none, or add --ignore-connection for each address that does not matter",
+        "the controller could not connect to {}, so the code behind that was not tested. The check has no network, and runs no sidecar or node agent: choose steps that need none, or add --ignore-connection for each address that does not matter",
         excerpt(&.0.join(", "), None)
     )]
     FailedConnections(Vec<String>),

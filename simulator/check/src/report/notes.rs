@@ -10,9 +10,10 @@ use crate::{pod::FailedConnections, trial::TrialResult};
 #[derive(Default, Serialize)]
 pub(crate) struct Notes {
     failed_connections: BTreeSet<String>,
-    /// The connections that failed in reference runs, and the addresses that answered in any trial.
+    /// The connections that failed in reference runs, and the ports that answered in any trial.
     #[serde(skip)]
     plain_connections: FailedConnections,
+    pub(crate) not_watched: Vec<String>,
     denied_requests: BTreeSet<String>,
     #[serde(skip)]
     pub(super) lacks_permission: bool,
@@ -27,11 +28,11 @@ pub(crate) struct Notes {
 
 impl Notes {
     pub(crate) fn add_trial(&mut self, result: &TrialResult, is_reference: bool) {
-        let (record, FailedConnections { before_steps, during_steps, answered }) =
+        let (record, FailedConnections { before_steps, during_steps, own_ports }) =
             (&result.record, &result.failed_connections);
         self.failed_connections.extend(before_steps.union(during_steps).cloned());
-        self.plain_connections.answered.extend(answered.clone());
-        self.failed_connections.retain(|it| !self.plain_connections.answered.contains(it));
+        self.plain_connections.own_ports.extend(own_ports.clone());
+        self.failed_connections.retain(|it| !self.plain_connections.own_ports.contains(it));
         if is_reference {
             self.plain_connections.before_steps.extend(before_steps.clone());
             self.plain_connections.during_steps.extend(during_steps.clone());
@@ -73,6 +74,7 @@ impl Notes {
                 "Connections that failed, so the code behind them is not tested",
                 list(&self.failed_connections),
             ),
+            ("Not watched, because of --ignore-connection", self.not_watched.clone()),
             ("Requests that RBAC denied", list(&self.denied_requests)),
             ("Not modelled by the simulator", list(&self.not_modelled)),
             (

@@ -69,6 +69,10 @@ pub(crate) fn search(options: &CheckOptions, runner: &TrialRunner) -> Result<Rep
     let Search { batches, mut report, reference, .. } = search;
     report.notes = batches.notes.into_inner();
     report.notes.skipped_objects.clone_from(&runner.installation.skipped);
+    report
+        .notes
+        .not_watched
+        .extend((!runner.watches_unix_sockets).then(|| "Unix sockets".to_owned()));
     report.notes.varying_fields = reference.varying_fields();
     (report.trials, report.seconds) =
         (batches.trial_count.load(Relaxed), began.elapsed().as_secs_f64());

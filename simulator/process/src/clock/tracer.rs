@@ -22,7 +22,9 @@ use super::{
     ClockValues, Survey,
     kernel::{self, TraceRequest, trace},
     vdso::ProcessMemory,
-    wait::{RESTART_WITH_SAVED_STATE, SystemCall, Timeout},
+    wait::{
+        RESTART_ALWAYS, RESTART_IF_HANDLER_ALLOWS, RESTART_WITH_SAVED_STATE, SystemCall, Timeout,
+    },
 };
 
 /// A longer timeout stands for "never", and would overflow tokio's clock.
@@ -248,6 +250,11 @@ impl Thread {
             && call != libc::SYS_restart_syscall
         {
             self.interrupted_call = call;
+        }
+        // A signal has interrupted the wait for `ConnectCalls`. After `EINTR`, Python would take the socket for connected.
+        if call == libc::SYS_connect && registers.rax.cast_signed() == RESTART_IF_HANDLER_ALLOWS {
+            registers.rax = RESTART_ALWAYS.cast_unsigned();
+            let _ = kernel::write_registers(id, &registers);
         }
         let due = self.wait.take_if(|_| state == ThreadState::TimingOut);
         if due.is_some_and(|wait| wait.call.time_out(&mut registers, memory)) {

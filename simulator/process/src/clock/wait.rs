@@ -5,7 +5,10 @@ use std::{fs::File, os::unix::fs::FileExt, time::Duration};
 use libc::user_regs_struct as Registers;
 
 /// The results of a system call that a stop has interrupted: `EINTR`, and the kernel's requests for a restart.
-const INTERRUPTED_RESULTS: [i64; 4] = [-4, -512, -514, RESTART_WITH_SAVED_STATE];
+const INTERRUPTED_RESULTS: [i64; 4] =
+    [-4, RESTART_IF_HANDLER_ALLOWS, -514, RESTART_WITH_SAVED_STATE];
+pub(super) const RESTART_IF_HANDLER_ALLOWS: i64 = -512;
+pub(super) const RESTART_ALWAYS: i64 = -513;
 /// After this result, the call continues as `restart_syscall`, with the same arguments.
 pub(super) const RESTART_WITH_SAVED_STATE: i64 = -516;
 
