@@ -36,6 +36,15 @@ jobs:
         with: {tool: cargo-deny}
       - run: .ci/run
 
+  standalone:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/rust
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/standalone
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
