@@ -1,4 +1,4 @@
-//! Shows the addresses that programs pass to `connect` and `sendto`. A failed connection to a Unix socket leaves no other trace.
+//! Shows the addresses that programs pass to `connect`, `sendto` and `sendmsg`. A failed connection to a Unix socket leaves no other trace.
 //!
 //! A seccomp filter holds each call until the runtime has seen it. So a [`SteppedClock`](crate::SteppedClock) does not jump
 //! in between.
@@ -79,7 +79,8 @@ fn install_filter() -> io::Result<OwnedFd> {
     };
     let mut filter = [
         load(offset_of!(libc::seccomp_data, nr)),
-        skip_if(libc::SYS_connect, 3, 0),
+        skip_if(libc::SYS_connect, 4, 0),
+        skip_if(libc::SYS_sendmsg, 3, 0),
         skip_if(libc::SYS_sendto, 0, 3),
         // The length of the address, which is 0 for `send`.
         load(offset_of!(libc::seccomp_data, args) + 5 * size_of::<u64>()),
@@ -116,18 +117,14 @@ fn pass_call(listener: &OwnedFd, inspect: &mut impl FnMut(Pid, &[u8])) -> nix::R
         call
     };
     let thread = Pid::from_raw(call.pid.cast_signed());
-    let ((libc::SYS_connect, [_, base, length, ..]) | (_, [.., base, length])) =
-        (call.data.nr.into(), call.data.args);
-    let mut address = [0; size_of::<libc::sockaddr_un>()];
-    let source =
-        RemoteIoVec { base: base as usize, len: address.len().min(length as u32 as usize) };
-    let length = match process_vm_readv(thread, &mut [IoSliceMut::new(&mut address)], &[source]) {
+    match read_address(thread, &call.data) {
         // The call will fail in the same way.
-        Err(Errno::EFAULT) => 0,
-        result => result?,
-    };
-    if let Some(path) = address[..length].strip_prefix(&(libc::AF_UNIX as u16).to_ne_bytes()) {
-        inspect(thread, path);
+        Err(Errno::EFAULT) => {}
+        address => {
+            if let Some(path) = address?.strip_prefix(&(libc::AF_UNIX as u16).to_ne_bytes()) {
+                inspect(thread, path);
+            }
+        }
     }
     let flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32;
     let reply = libc::seccomp_notif_resp { id: call.id, val: 0, error: 0, flags };
@@ -139,4 +136,22 @@ fn pass_call(listener: &OwnedFd, inspect: &mut impl FnMut(Pid, &[u8])) -> nix::R
     };
     // Without a reply, the thread would wait forever.
     std::iter::repeat_with(send).find(|it| *it != Err(Errno::EINTR)).transpose().map(drop)
+}
+
+fn read_address(thread: Pid, call: &libc::seccomp_data) -> nix::Result<Vec<u8>> {
+    let read = |base: u64, target: &mut [u8]| {
+        let source = RemoteIoVec { base: base as usize, len: target.len() };
+        process_vm_readv(thread, &mut [IoSliceMut::new(target)], &[source])
+    };
+    let [base, length] = match (call.nr.into(), call.args) {
+        (libc::SYS_sendmsg, [_, header, ..]) => {
+            // `msg_name` and `msg_namelen`
+            let mut fields = [[0; 8]; 2];
+            read(header, fields.as_flattened_mut())?;
+            fields.map(u64::from_le_bytes)
+        }
+        (libc::SYS_connect, [_, base, length, ..]) | (_, [.., base, length]) => [base, length],
+    };
+    let mut address = vec![0; size_of::<libc::sockaddr_un>().min(length as u32 as usize)];
+    read(base, &mut address).map(|_| address)
 }

@@ -31,6 +31,8 @@ def send_datagrams() -> None:
     for family, address in ((socket.AF_UNIX, "/run/agent.dgram"), (socket.AF_INET6, ("2001:db8::2", 123))):
         with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as client:
             client.sendto(b"?", address)
+    with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as client:
+        client.sendmsg([b"?"], [], 0, "/run/notify")
     with socket.socket(type=socket.SOCK_DGRAM) as server:
         server.bind(("", 7946))
         # This reply comes too late, which is no failed connection.

@@ -60,6 +60,7 @@ fn each_failed_connection_is_named_and_those_of_the_start_allow_a_pass() {
         "udp:[2001:db8::2]:123",
         "unix:/run/agent.dgram",
         "unix:/run/agent.sock",
+        "unix:/run/notify",
         "unix:@agent",
         "unix:closed.sock",
     ];
