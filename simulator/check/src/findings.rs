@@ -228,7 +228,6 @@ fn subject_of(difference: &Difference) -> String {
     }
 }
 
-/// Returns the kind in an object's key, or the program of a command.
 fn name_some(names: &[String]) -> Option<String> {
     Some(match names {
         [] => return None,

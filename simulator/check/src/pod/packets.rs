@@ -56,7 +56,7 @@ impl PacketCapture {
     }
 }
 
-/// Whether a burst of datagrams has overflowed a socket. That cannot happen to TCP, where the check passes each `connect`.
+/// Whether a burst of datagrams has overflowed a socket. TCP is left out: the seccomp filter, unless it is off, paces each `connect`.
 pub(super) fn has_lost_datagrams() -> bool {
     let read = |name| fs::read_to_string(format!("/proc/thread-self/net/{name}"));
     ["raw", "raw6"].into_iter().flat_map(read).any(|table| {
